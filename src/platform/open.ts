@@ -32,7 +32,7 @@ import { importing } from './actor/thread-task.ts'
 import { openNoteFile } from './disk/note-file.ts'
 import { exitCodeOf } from './engine/engine.ts'
 import { bugMessage } from './engine/message.ts'
-import { householdOf } from './engine/sharing.ts'
+import { shareOf } from './engine/sharing.ts'
 import { FirstContact } from './first-contact.ts'
 import { LocalNode } from './local-node.ts'
 import { ProcessLog, reporter } from './log/process-log.ts'
@@ -236,7 +236,7 @@ function nodeTroupe(
   const ports = programPorts(log)
   const { own, failed } = node
   const { entities, workflows, namespace } = settings
-  const household = householdOf(settings)
+  const share = shareOf(settings)
   const driver = nativeDriver({
     ...ports,
     connect: () => early?.opening.connected.then(() => node.connect()) ?? node.connect(),
@@ -245,12 +245,12 @@ function nodeTroupe(
     isInProcess: true,
     failed,
     renewer: new ThreadRenewer((port) => node.startRenewer(port), log),
-    sharedNotes: household,
+    sharedNotes: share,
     spans: own?.telemetry,
     meters: counting.meters,
   })
   node.whenOwn(() => {
-    const notes = household && openNoteFile(household.directory, warnOfNotes(log))
+    const notes = share && openNoteFile(share.directory, warnOfNotes(log))
     if (notes !== undefined) driver.keepNotes(notes)
   })
   const report = reporter(driver.nodes)
@@ -268,7 +268,7 @@ function nodeTroupe(
     workflows,
     namespace,
     spans: early && driver.spans && spansOf(node, driver.spans),
-    troupes: household?.troupes,
+    troupes: share?.troupes,
     announceStop: (timeout) => node.own?.engine.announceStop(timeout),
     drain: (timeout) => node.drain(timeout),
     retire: () => node.own?.telemetry?.retire() ?? false,

@@ -14,7 +14,7 @@ export const TOOLS = [
   },
   {
     name: 'take the mark of a conversion that another run has taken over',
-    file: 'native/engine/machine/shard/marks.js',
+    file: 'native/engine/machine/shard/map-marks.js',
     find: 'mark.step < (present?.step ?? 0)',
     replace: 'false',
     seeds: 20,

@@ -29,7 +29,7 @@ const done = (id: number, more: Partial<LedgerEvent> = {}): Step[] => [
   ['acknowledging', id, more],
   ['acknowledged', id, more],
 ]
-const AGAIN = { delivery: 100, process: 2, attempt: 2 }
+const REDELIVERY = { delivery: 100, process: 2, attempt: 2 }
 
 describe('a ledger without violations', () => {
   test('the queue checker accepts a record in which each message is delivered and acknowledged in order', () => {
@@ -39,7 +39,7 @@ describe('a ledger without violations', () => {
   })
 
   test('the queue checker does not count a failed attempt as a duplicate', () => {
-    const findings = check([['sent', 1], ['delivered', 1], ['retrying', 1], ['retried', 1], ...done(1, AGAIN)])
+    const findings = check([['sent', 1], ['delivered', 1], ['retrying', 1], ['retried', 1], ...done(1, REDELIVERY)])
     expect(findings).toMatchObject({ retried: 1, deliveries: 2 })
     expect(duplicates(findings)).toEqual([])
   })
@@ -72,11 +72,11 @@ describe('a ledger with duplicates', () => {
 
   test('the queue checker explains a duplicate when its first consumer was killed', () => {
     const killed = { ...CALM, clientKills: new Map([[1, 2_500]]) }
-    expect(duplicates(check([...first, ...done(1, AGAIN)], killed))).toEqual(['consumer killed'])
+    expect(duplicates(check([...first, ...done(1, REDELIVERY)], killed))).toEqual(['consumer killed'])
   })
 
   test('the queue checker accepts a duplicate after a change of leader, and names that as the cause', () => {
-    const nextTerm = { ...AGAIN, token: 2 ** 32 + 1 }
+    const nextTerm = { ...REDELIVERY, token: 2 ** 32 + 1 }
     expect(duplicates(check([...first, ['refused', 1], ...done(1, nextTerm)]))).toEqual(['leader changed'])
   })
 
@@ -86,14 +86,14 @@ describe('a ledger with duplicates', () => {
       ['delivered', 1, { until: 3_500 }],
       ['acknowledging', 1],
     ]
-    expect(duplicates(check([...short, ['lost', 1], ...done(1, AGAIN)]))).toEqual(['lease ran out'])
+    expect(duplicates(check([...short, ['lost', 1], ...done(1, REDELIVERY)]))).toEqual(['lease ran out'])
   })
 
   test.each(['unanswered', 'failed', 'lost'] as const)(
     'the queue checker names a killed node as the cause of a duplicate if the first delivery then ended as `%s`',
     (end) => {
       const killed = { ...CALM, nodeKills: [2_900] }
-      expect(duplicates(check([...first, [end, 1], ...done(1, AGAIN)], killed))).toEqual(['node killed'])
+      expect(duplicates(check([...first, [end, 1], ...done(1, REDELIVERY)], killed))).toEqual(['node killed'])
     },
   )
 
@@ -105,9 +105,9 @@ describe('a ledger with duplicates', () => {
 
   test('the queue checker does not count a second delivery as a duplicate if its acknowledgement was refused because the first one counts', () => {
     const late: Step[] = [
-      ['delivered', 1, AGAIN],
-      ['acknowledging', 1, AGAIN],
-      ['refused', 1, AGAIN],
+      ['delivered', 1, REDELIVERY],
+      ['acknowledging', 1, REDELIVERY],
+      ['refused', 1, REDELIVERY],
     ]
     const findings = check([['sent', 1], ...done(1), ...late])
     expect(findings).toMatchObject({ stale: 1, isClean: true })
@@ -136,7 +136,7 @@ describe('a ledger with violations', () => {
     [
       'a newer message that was delivered while the older one waited for its next attempt',
       { outOfOrder: 2 },
-      [['sent', 1], ['sent', 2], ['delivered', 1], ['retrying', 1], ['retried', 1], ...done(2), ...done(1, AGAIN)],
+      [['sent', 1], ['sent', 2], ['delivered', 1], ['retrying', 1], ['retried', 1], ...done(2), ...done(1, REDELIVERY)],
     ],
     [
       'an older message that was delivered again after a newer one',
@@ -148,7 +148,7 @@ describe('a ledger with violations', () => {
         ['acknowledging', 1],
         ['unanswered', 1],
         ...done(2),
-        ['delivered', 1, AGAIN],
+        ['delivered', 1, REDELIVERY],
       ],
     ],
     [
@@ -159,7 +159,7 @@ describe('a ledger with violations', () => {
     [
       'a message that was delivered after its acknowledgement',
       { otherwise: 2 },
-      [['sent', 1], ...done(1), ...done(1, AGAIN)],
+      [['sent', 1], ...done(1), ...done(1, REDELIVERY)],
     ],
     ['two sends that got the same id', { otherwise: 1 }, [['sent', 1], ['sent', 1, { serial: 2 }], ...done(1)]],
     [
@@ -170,14 +170,14 @@ describe('a ledger with violations', () => {
     [
       'an attempt number that does not count a failure',
       { otherwise: 1 },
-      [['sent', 1], ['delivered', 1], ['retrying', 1], ['retried', 1], ...done(1, { ...AGAIN, attempt: 1 })],
+      [['sent', 1], ['delivered', 1], ['retrying', 1], ['retried', 1], ...done(1, { ...REDELIVERY, attempt: 1 })],
     ],
     ...(['refused', 'unanswered', 'failed', 'lost'] as const).map(
       (end) =>
         [
           `a duplicate without a cause after a settlement that was ${end}`,
           { unexplained: 1 },
-          [['sent', 1], ['delivered', 1], [end, 1], ...done(1, AGAIN)] as Step[],
+          [['sent', 1], ['delivered', 1], [end, 1], ...done(1, REDELIVERY)] as Step[],
         ] as const,
     ),
     [
@@ -187,7 +187,7 @@ describe('a ledger with violations', () => {
     ],
   ]
   test('the queue checker does not explain a duplicate by a node that was killed long before or after it', () => {
-    const steps: Step[] = [['sent', 1], ['delivered', 1], ['lost', 1], ...done(1, AGAIN)]
+    const steps: Step[] = [['sent', 1], ['delivered', 1], ['lost', 1], ...done(1, REDELIVERY)]
     expect(check(steps, { ...CALM, nodeKills: [2_100] }).unexplained).toBe(1)
     expect(check(steps, { ...CALM, nodeKills: [-100] }).unexplained).toBe(1)
   })

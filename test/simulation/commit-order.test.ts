@@ -11,7 +11,7 @@ import {
   defineWorkflow,
   type Transaction,
 } from '../../src/entry/index.ts'
-import { Attempt } from '../../src/native/client/commit/attempt.ts'
+import { CommitAttempt } from '../../src/native/client/commit/attempt.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
@@ -173,7 +173,7 @@ test(
 )
 
 test('the letters of workflows need no two-phase commit', LONG, async () => {
-  const prepare = vi.spyOn(Attempt.prototype, 'prepare')
+  const prepare = vi.spyOn(CommitAttempt.prototype, 'prepare')
   onTestFinished(() => prepare.mockRestore())
   const started = await scene.settled(open().workflow(doubling).start(KEYS.length))
   expect(await scene.settled(started.result())).toEqual([0, 2, 4, 6, 8, 10])

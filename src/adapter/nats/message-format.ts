@@ -1,7 +1,7 @@
 /** Writes and reads the headers and the value of a message, which other programs read and write too. */
 
 import type { Msg, MsgHdrs } from '@nats-io/transport-node'
-import { type Mark, MarkedValues } from '../shared/value/marked-values.ts'
+import { TaggedValues, type ValueTag } from '../shared/value/tagged-values.ts'
 import { MESSAGE_ID } from './publisher.ts'
 
 const KEY = 'Troupe-Key'
@@ -57,38 +57,38 @@ function parsed(text: string): unknown {
 }
 
 /** The header that says how to read a message. */
-const MARK = 'Troupe-Value'
+const TAG_HEADER = 'Troupe-Value'
 /** Matches the ids that version 0.2.0 gives to messages and to dead letters. */
 const OWN_ID = /^([\w-]{16}|dead-\d+)$/
 
 export class Payloads {
-  readonly #values: MarkedValues
+  readonly #values: TaggedValues
 
   /** @param codec `'json'`: other programs can read the values */
   constructor(codec: 'troupe' | 'json') {
-    this.#values = new MarkedValues(codec)
+    this.#values = new TaggedValues(codec)
   }
 
-  /** Returns the content of a message for a value, and may mark the message in its headers. */
+  /** Returns the content of a message for a value, and may tag the message in its headers. */
   write(payload: Uint8Array, headers: MsgHdrs): Uint8Array {
-    const { value, mark } = this.#values.write(payload)
-    if (mark !== '') headers.set(MARK, mark)
+    const { value, tag } = this.#values.write(payload)
+    if (tag !== '') headers.set(TAG_HEADER, tag)
     return value
   }
 
-  /** Returns the content for a copy of a received message, with the same bytes, and marks the copy as the original. */
+  /** Returns the content for a copy of a received message, with the same bytes, and tags the copy as the original. */
   copy(message: Msg, into: MsgHdrs): Uint8Array {
-    const mark = this.#markOf(message)
-    if (mark !== '') into.set(MARK, mark)
+    const tag = this.#tagOf(message)
+    if (tag !== '') into.set(TAG_HEADER, tag)
     return message.data
   }
 
   read(message: Msg): Uint8Array {
-    return this.#values.read(message.data, this.#markOf(message))
+    return this.#values.read(message.data, this.#tagOf(message))
   }
 
-  #markOf({ data, headers }: Msg): Mark {
+  #tagOf({ data, headers }: Msg): ValueTag {
     const isOwn = headers !== undefined && (OWN_ID.test(headers.get(MESSAGE_ID)) || headers.has(ID))
-    return this.#values.markOf(data, headers?.get(MARK), !isOwn)
+    return this.#values.tagOf(data, headers?.get(TAG_HEADER), !isOwn)
   }
 }

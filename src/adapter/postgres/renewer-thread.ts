@@ -25,7 +25,7 @@ const ANSWER_MS: Millis = 3000
 /** The part of the ttl after which a renewal is late. The program itself has sent one by then. */
 const LATE = 0.55
 /** The part of the ttl between two attempts. A missing row or a full server must not get one at each look. */
-const AGAIN = 0.1
+const RETRY_SHARE = 0.1
 const triedAt: Record<DelegatedRow['table'], Millis> = { holds: 0, members: 0 }
 
 void serve(workerData as PostgresRenewerData)
@@ -65,7 +65,7 @@ async function renewLate(
   const [late] =
     all.find(([{ ttl }, { sentAt, renewerSentAt }]) => now >= sentAt + ttl * LATE && now >= renewerSentAt + ttl / 4) ??
     []
-  if (late === undefined || now < triedAt[table] + late.ttl * AGAIN) return
+  if (late === undefined || now < triedAt[table] + late.ttl * RETRY_SHARE) return
   triedAt[table] = now
   const ids = numbersArray(all.map(([{ id }]) => id))
   const term = Math.ceil(all.reduce((most, [{ ttl }]) => Math.max(most, ttl), 0))

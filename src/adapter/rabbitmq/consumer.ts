@@ -14,7 +14,7 @@ import { warn } from '../shared/warning.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import type { Envelopes } from './envelope.ts'
 import { type Origin, type RabbitmqMessage, RabbitmqSettler } from './held-message.ts'
-import { consumerEnd, PAUSES, type RabbitmqLink, type Session } from './link.ts'
+import { consumerEnd, PAUSES, type RabbitmqLink, type RabbitmqSession } from './link.ts'
 import { denialOf } from './refusal.ts'
 import type { Sender } from './sender.ts'
 import type { Destination, QueueTopology } from './topology.ts'
@@ -82,7 +82,7 @@ class ConsumerChannel implements Origin {
   #settled: (() => void) | undefined
 
   constructor(
-    session: Session,
+    session: RabbitmqSession,
     channel: Channel,
     { queue, rules, sender }: Pick<Origin, 'queue' | 'rules' | 'sender'>,
   ) {

@@ -28,7 +28,7 @@ const CLOSE_MS: Millis = 1000
 const GATHERED_BYTES = 16 * 1024
 
 /** One connection, from its opening to its end. */
-export class Session {
+export class RabbitmqSession {
   /** Resolves when the connection has ended, whatever the reason. */
   readonly ended: Promise<void>
   /** The reason that RabbitMQ gives for accepting no messages from this connection; undefined if it accepts them. */
@@ -122,7 +122,7 @@ export class RabbitmqLink {
   readonly #addresses: readonly URL[]
   readonly #login: RabbitmqLogin
   readonly #calls: Calls
-  #session: Promise<Session> | undefined
+  #session: Promise<RabbitmqSession> | undefined
   /**
    * The position of the address to try first: the one after the last that was tried, so that connections spread over
    * the cluster.
@@ -142,14 +142,14 @@ export class RabbitmqLink {
   }
 
   /** Opens the connection unless it is open. Rejects if no address accepts it. */
-  async session(): Promise<Session> {
+  async session(): Promise<RabbitmqSession> {
     this.#calls.throwIfClosed()
     this.#session ??= this.#open()
     return this.#session
   }
 
   /** Opens the connection like `session`, but tries until that succeeds or the signal aborts. */
-  async lasting(signal: AbortSignal): Promise<Session> {
+  async lasting(signal: AbortSignal): Promise<RabbitmqSession> {
     try {
       return await retry(REAL_TIME, { ...PAUSES, isTransient: () => true }, signal, () =>
         orAborted(this.session(), signal),
@@ -165,7 +165,7 @@ export class RabbitmqLink {
     await session?.close()
   }
 
-  async #open(): Promise<Session> {
+  async #open(): Promise<RabbitmqSession> {
     try {
       const session = await this.#dialAny()
       void session.ended.then(() => {
@@ -178,7 +178,7 @@ export class RabbitmqLink {
     }
   }
 
-  #dialAny(): Promise<Session> {
+  #dialAny(): Promise<RabbitmqSession> {
     return firstThatAnswers(beginningAt(this.#addresses, this.#next), (url) => {
       this.#next++
       this.#calls.throwIfClosed()
@@ -190,7 +190,7 @@ export class RabbitmqLink {
    * Opens a new `Connection` of the client. Each serves only once, because the client renews a broken connection with
    * the old password.
    */
-  async #dial(url: URL): Promise<Session> {
+  async #dial(url: URL): Promise<RabbitmqSession> {
     const { Connection } = await import('rabbitmq-client').catch((cause: unknown) => {
       throw missingClient('RabbitMQ', 'rabbitmq-client@5', cause)
     })
@@ -199,7 +199,7 @@ export class RabbitmqLink {
     const end = new AbortController()
     const options = connectionOptions(url, { ...login, password: secret }, end.signal)
     const connection = new Connection(options)
-    const session = new Session(connection, end)
+    const session = new RabbitmqSession(connection, end)
     const abort = (): void => end.abort()
     this.closing.addEventListener('abort', abort)
     try {

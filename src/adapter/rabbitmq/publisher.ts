@@ -13,7 +13,7 @@ import type { CallOptions } from '../../contract/contract.ts'
 import { closed } from '../../contract/errors.ts'
 import type { Backlog } from '../shared/backlog.ts'
 import { BACKGROUND_TIME, REAL_TIME } from '../shared/time.ts'
-import type { RabbitmqLink, Session } from './link.ts'
+import type { RabbitmqLink, RabbitmqSession } from './link.ts'
 import { codeOf, requestError, sizeLimitIn, textOf } from './refusal.ts'
 
 export interface Address {
@@ -59,7 +59,7 @@ export class RabbitmqPublisher {
   readonly #pending = new PendingCalls<Sending>(BACKGROUND_TIME, (sending, isLate) =>
     isLate ? this.#expire(sending) : this.#giveUp(sending, sending.signal?.reason),
   )
-  #session: Session | undefined
+  #session: RabbitmqSession | undefined
   #channel: Channel | undefined
   #isRunning = false
   /** The ids of messages that RabbitMQ has returned, until it confirms them. */

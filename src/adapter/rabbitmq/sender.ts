@@ -10,7 +10,7 @@ import type { CallOptions } from '../../contract/contract.ts'
 import type { Backlog } from '../shared/backlog.ts'
 import type { Calls } from '../shared/calls.ts'
 import { REAL_TIME } from '../shared/time.ts'
-import type { RabbitmqLink, Session } from './link.ts'
+import type { RabbitmqLink, RabbitmqSession } from './link.ts'
 import type { Address, Letter, RabbitmqPublisher } from './publisher.ts'
 import { requestError } from './refusal.ts'
 
@@ -27,14 +27,14 @@ export interface Topology<Target> {
   addressOf(target: Target): Address
   /** Whether this process has declared the queue or stream. */
   isReady(target: Target): boolean
-  create(session: Session, target: Target): Promise<void>
+  create(session: RabbitmqSession, target: Target): Promise<void>
   /** Called when something turns out to be gone. Then everything is created anew when it is needed. */
   forget(): void
 }
 
 /** Runs requests in a channel of their own, because RabbitMQ closes the channel of a refused request. */
 export async function inChannel(
-  session: Session,
+  session: RabbitmqSession,
   what: string,
   run: (channel: Channel) => Promise<void>,
 ): Promise<true> {

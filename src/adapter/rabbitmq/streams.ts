@@ -10,7 +10,7 @@ import { Once } from '../../call/once.ts'
 import type { NamedTopic, TopicRules } from '../../contract/contract.ts'
 import { otherPartitions } from '../../contract/errors.ts'
 import { warn } from '../shared/warning.ts'
-import type { Session } from './link.ts'
+import type { RabbitmqSession } from './link.ts'
 import type { Address } from './publisher.ts'
 import { codeOf, textOf } from './refusal.ts'
 import { inChannel, type Topology } from './sender.ts'
@@ -47,7 +47,7 @@ export class StreamTopology implements Topology<Partition> {
     return this.#creations.get(keyOf(topic)) === true
   }
 
-  async create(session: Session, { topic }: Partition): Promise<void> {
+  async create(session: RabbitmqSession, { topic }: Partition): Promise<void> {
     await this.#creations.ensure(keyOf(topic), async () => {
       if (!this.#mayCreate) await inChannel(session, `topic '${topic.name}'`, (channel) => checkExists(channel, topic))
       return createTopic(session, topic)
@@ -83,7 +83,7 @@ async function checkExists(channel: Channel, topic: NamedTopic): Promise<void> {
   warn('TROUPE_RABBITMQ', `the topic ${danger}`)
 }
 
-async function createTopic(session: Session, topic: NamedTopic): Promise<true> {
+async function createTopic(session: RabbitmqSession, topic: NamedTopic): Promise<true> {
   const { name, rules } = topic
   checkTopicName(name)
   await inChannel(session, `topic '${name}'`, (channel) => createExchange(channel, topic))

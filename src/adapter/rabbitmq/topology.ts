@@ -4,7 +4,7 @@ import type { Channel, Cmd, MethodParams } from 'rabbitmq-client'
 import { badArgument } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
 import { Once } from '../../call/once.ts'
-import type { Session } from './link.ts'
+import type { RabbitmqSession } from './link.ts'
 import type { Address } from './publisher.ts'
 import { inChannel, type Topology } from './sender.ts'
 
@@ -88,7 +88,7 @@ export class QueueTopology implements Topology<Destination> {
     return delay <= 0 || this.#creations.get(addressAfter(queue, delay).exchange) === true
   }
 
-  async create(session: Session, { queue, delay }: Destination): Promise<void> {
+  async create(session: RabbitmqSession, { queue, delay }: Destination): Promise<void> {
     const what = `queue '${queue}'`
     await this.#creations.ensure(queue, () => inChannel(session, what, (channel) => createQueue(channel, queue)))
     if (delay <= 0) return

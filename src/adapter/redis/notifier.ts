@@ -12,7 +12,7 @@ import type { RedisLink } from './link.ts'
 type Listener = (news: string) => void
 
 const PING_MS: Millis = 2000
-const AGAIN_MS: Millis = 500
+const RETRY_DELAY_MS: Millis = 500
 
 export class RedisNotifier {
   readonly #link: RedisLink
@@ -59,7 +59,7 @@ export class RedisNotifier {
         () => false,
       )
       if (isAlive !== true && !this.#isClosed) await this.#connect(true)
-      await pause(BACKGROUND_TIME, isAlive === true ? PING_MS : AGAIN_MS)
+      await pause(BACKGROUND_TIME, isAlive === true ? PING_MS : RETRY_DELAY_MS)
     }
   }
 

@@ -35,7 +35,7 @@ export function driverLayers(parts: TroupeParts): DriverLayers {
       ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock), lastCall, unfinished)
       : complete
   const untraced = namespacedDriver(counted, parts.namespace ?? '')
-  const tracer = parts.tracing && new Tracer({ ...parts, ...parts.tracing, outlet: parts.spans ?? untraced.spans })
+  const tracer = parts.tracing && new Tracer({ ...parts, ...parts.tracing, exporter: parts.spans ?? untraced.spans })
   if (tracer !== undefined && counting !== undefined) counting.meters.onNotable = (call) => traceNotable(tracer, call)
   return {
     driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer),

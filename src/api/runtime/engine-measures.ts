@@ -49,21 +49,21 @@ const OLDEST_MS: Millis = 300_000
 
 export class EngineMeasures {
   /** Each engine is measured apart, so that an outbox is visible while its broker is away. */
-  readonly #queues: readonly Rested<Figures<QueueFigures>>[]
-  readonly #groups: Rested<Figures<GroupLag>> | undefined
+  readonly #queues: readonly ThrottledMeasure<Figures<QueueFigures>>[]
+  readonly #groups: ThrottledMeasure<Figures<GroupLag>> | undefined
 
   constructor(drivers: AcceptedDrivers, ports: TimePorts) {
     const [routes, topicAdmin] = [queueRoutesOf(drivers), drivers.topics?.topicAdmin]
     this.#queues = routes.engines.flatMap((engine) => {
       const measure = queueMeasurer(engine)
       if (measure === undefined) return []
-      return new Rested(ports, async (call) => {
+      return new ThrottledMeasure(ports, async (call) => {
         const { items, unmeasured } = await measure(call)
         // An engine may still have the copy of a queue that has moved.
         return { items: items.filter(({ name }) => routes.find(name) === engine), unmeasured }
       })
     })
-    this.#groups = topicAdmin && new Rested(ports, (call) => measureGroups(topicAdmin, call))
+    this.#groups = topicAdmin && new ThrottledMeasure(ports, (call) => measureGroups(topicAdmin, call))
   }
 
   /** Never rejects. After `timeout`, it returns the figures of the measurement before. */
@@ -127,7 +127,7 @@ export async function askEach<Named, Item>(
 }
 
 /** Measures only when somebody asks, never twice at once, and during at most a tenth of the time. */
-class Rested<Value> {
+class ThrottledMeasure<Value> {
   readonly #ports: TimePorts
   readonly #measure: (call: NextCall) => Promise<Value>
   #known: Value | undefined

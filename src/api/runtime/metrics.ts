@@ -7,9 +7,9 @@ import { METRIC_LIST, type Metric, type MetricName } from '../../telemetry/metri
 import { exposition } from '../../telemetry/metric/exposition.ts'
 import { readMeters, type Sample } from '../../telemetry/metric/memory.ts'
 import { type Meters, OTHER } from '../../telemetry/metric/meters.ts'
+import { CatchUpEstimates } from './catch-up-estimates.ts'
 import type { EngineFigures, EngineMeasures, QueueFigures } from './engine-measures.ts'
 import { QueueTotals } from './queue-totals.ts'
-import { Remaining } from './remaining.ts'
 
 export interface MetricSource {
   /** The memory of each thread that counts. */
@@ -51,12 +51,12 @@ const BY_NAME: ReadonlyMap<string, Metric> = new Map(METRIC_LIST.map((metric) =>
 
 export class Metrics {
   readonly #ports: MetricPorts
-  readonly #remaining: Remaining
+  readonly #remaining: CatchUpEstimates
   readonly #totals = new QueueTotals()
 
   constructor(ports: MetricPorts) {
     this.#ports = ports
-    this.#remaining = new Remaining(ports.clock)
+    this.#remaining = new CatchUpEstimates(ports.clock)
   }
 
   get origin(): Readonly<Record<string, string>> {

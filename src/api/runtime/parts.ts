@@ -40,7 +40,7 @@ export interface TroupeParts extends TimePorts {
   /** Has the name by which people know this program. */
   readonly program?: { readonly name: string }
   /** The parts that make spans. Without them, this program makes no spans. */
-  readonly tracing?: Omit<TracerPorts, 'clock' | 'scheduler' | 'random' | 'outlet'>
+  readonly tracing?: Omit<TracerPorts, 'clock' | 'scheduler' | 'random' | 'exporter'>
   /** Takes the spans of this program. Default: the driver does. */
   readonly spans?: SpanExchange | undefined
   /** Called before the first actor or worker begins, and perhaps again later. */

@@ -10,7 +10,7 @@ import type { TestPorts } from '../../testing/workflow/ports.ts'
 import { type ReplayResult, type RunSelection, replayAll, save } from '../../testing/workflow/replay.ts'
 import type { WorkflowSimulationOptions } from '../../testing/workflow/round.ts'
 import { simulateKills, type WorkflowSimulationResult } from '../../testing/workflow/simulate.ts'
-import { AMBIENCE, withAmbiences } from './ambience.ts'
+import { FAKE_GLOBALS, withFakeGlobals } from './fake-globals.ts'
 
 /** Fake timers do not replace these copies. */
 const REAL = { setTimeout, clearTimeout } as const
@@ -36,7 +36,7 @@ const PORTS: TestPorts = {
       }
       promise.then(end, end)
     }),
-  surround: (ambience, work) => AMBIENCE.run(ambience, work),
+  surround: (globals, work) => FAKE_GLOBALS.run(globals, work),
   // The stack of an error differs between a run and its replay.
   show: (value) => inspect(value, ONE_LINE).replace(/\n\s*at [^\n]*/g, ''),
 }
@@ -60,7 +60,7 @@ export function simulateWorkflow(
   input: unknown,
   options: WorkflowSimulationOptions = {},
 ): Promise<WorkflowSimulationResult> {
-  return withAmbiences(() => simulateKills(PORTS, { workflow, input, startAt: Date.now() }, options))
+  return withFakeGlobals(() => simulateKills(PORTS, { workflow, input, startAt: Date.now() }, options))
 }
 
 /**

@@ -5,7 +5,7 @@ import { Session, type SessionData, Store } from 'express-session'
 import { defined } from '../../base/argument.ts'
 import { ignoreConflict } from '../../base/error.ts'
 import type { Revision } from '../../contract/contract.ts'
-import { type SessionStoreOptions, Sessions } from '../store/sessions.ts'
+import { type SessionStoreOptions, WebSessions } from '../store/sessions.ts'
 import { deleteAll, keysOf, lifetime, type TroupeWithMaps, warn } from '../store/store-map.ts'
 
 /** Gets the error of a call, or null and its result. */
@@ -32,7 +32,7 @@ export interface SessionCalls {
  * app.use(session({ store: sessionStore(troupe), secret, resave: false, saveUninitialized: false }))
  */
 export function sessionStore(troupe: TroupeWithMaps, options: SessionStoreOptions = {}): SessionCalls & Store {
-  return new TroupeSessionStore(new Sessions(troupe, options, 'express-session'))
+  return new TroupeSessionStore(new WebSessions(troupe, options, 'express-session'))
 }
 
 /** The entry from which a session comes. */
@@ -49,12 +49,12 @@ interface Inherited extends EventEmitter, Pick<Store, 'load' | 'regenerate'> {
 const BareStore: abstract new () => Inherited = Store
 
 class TroupeSessionStore extends BareStore implements SessionCalls {
-  readonly #sessions: Sessions<SessionData>
+  readonly #sessions: WebSessions<SessionData>
   readonly #read = new WeakMap<SessionData, Origin>()
   /** The origins of the sessions that requests work on. */
   readonly #loaded = new WeakMap<SessionData, Origin>()
 
-  constructor(sessions: Sessions<SessionData>) {
+  constructor(sessions: WebSessions<SessionData>) {
     super()
     this.#sessions = sessions
   }

@@ -1,7 +1,7 @@
 /** The store for `@fastify/session`. */
 
 import type { SessionStore } from '@fastify/session'
-import { type SessionStoreOptions, Sessions } from '../store/sessions.ts'
+import { type SessionStoreOptions, WebSessions } from '../store/sessions.ts'
 import type { TroupeWithMaps } from '../store/store-map.ts'
 
 type Session = Parameters<SessionStore['set']>[1] & {
@@ -16,7 +16,7 @@ type Session = Parameters<SessionStore['set']>[1] & {
  * await app.register(fastifySession, { store: sessionStore(troupe), secret })
  */
 export function sessionStore(troupe: TroupeWithMaps, options: SessionStoreOptions = {}): SessionStore {
-  const sessions = new Sessions<Session>(troupe, options, 'fastify-session')
+  const sessions = new WebSessions<Session>(troupe, options, 'fastify-session')
   const read = async (id: string): Promise<Session | null> => {
     const entry = await sessions.map.get(id, sessions.call)
     return entry === undefined ? null : JSON.parse(entry.value)

@@ -7,7 +7,7 @@ import type { Handler, WorkOptions } from '../../api/message/worker/handler.ts'
 import { required } from '../../base/assert.ts'
 
 /** A method that `@Work` has marked. */
-interface Marked {
+interface WorkMetadata {
   readonly owner: object
   readonly method: string | symbol
   readonly queue: QueueDefinition<unknown, never>
@@ -23,8 +23,8 @@ export type WorkDecorator<Value> = <Method extends Handler<Value>>(
 
 type Methods = Readonly<Record<string | symbol, Handler<unknown>>>
 
-/** The marks are on the prototype, so they survive decorators that wrap the method, and subclasses inherit them. */
-const MARKS = Symbol.for('troupe.work')
+/** The metadata is on the prototype, so it survives decorators that wrap the method, and subclasses inherit it. */
+const METADATA = Symbol.for('troupe.work')
 
 /**
  * Makes a method of a provider or controller a worker of a queue. The worker starts after all `onModuleInit` hooks. A
@@ -36,15 +36,18 @@ export function Work<Value, Input>(
 ): WorkDecorator<Value> {
   checkDefinition('queue', queue, 'queue')
   return (owner, method) => {
-    const others = marksOf(owner).filter((mark) => mark.method !== method || mark.owner === owner)
-    Object.defineProperty(owner, MARKS, { value: [...others, { owner, method, queue, options }], configurable: true })
+    const others = metadataOf(owner).filter((work) => work.method !== method || work.owner === owner)
+    Object.defineProperty(owner, METADATA, {
+      value: [...others, { owner, method, queue, options }],
+      configurable: true,
+    })
   }
 }
 
 export function findHandlers(
   discovery: DiscoveryService,
   modules: ModuleRef,
-): readonly (Marked & { readonly handler: Handler<unknown> })[] {
+): readonly (WorkMetadata & { readonly handler: Handler<unknown> })[] {
   const wrappers = [...discovery.getProviders(), ...discovery.getControllers()].filter(({ isAlias }) => !isAlias)
   return wrappers.flatMap((wrapper) => {
     const instance: Methods | undefined = wrapper.instance
@@ -54,16 +57,16 @@ export function findHandlers(
       modules.registerRequestByContextId(message, context)
       return modules.resolve(wrapper.token, context, { strict: false })
     }
-    return marksOf(Object.getPrototypeOf(instance ?? {})).map((mark) => {
+    return metadataOf(Object.getPrototypeOf(instance ?? {})).map((work) => {
       const handler: Handler<unknown> = async (message, context) => {
         const self = isShared ? instance : await create(message)
-        return required(self?.[mark.method], 'the method of a worker').call(self, message, context)
+        return required(self?.[work.method], 'the method of a worker').call(self, message, context)
       }
-      return { ...mark, handler }
+      return { ...work, handler }
     })
   })
 }
 
-function marksOf(prototype: object | null): readonly Marked[] {
-  return (prototype as { readonly [MARKS]?: readonly Marked[] } | null)?.[MARKS] ?? []
+function metadataOf(prototype: object | null): readonly WorkMetadata[] {
+  return (prototype as { readonly [METADATA]?: readonly WorkMetadata[] } | null)?.[METADATA] ?? []
 }

@@ -55,23 +55,23 @@ export interface Reply {
 }
 
 /** Begins the strings that stand for bytes or a date. */
-const MARK = '\0'
+const ESCAPE = '\0'
 
 /** Writes JSON, so that `toJSON` applies as for local clients, but keeps bytes and dates. */
 export function pack(value: unknown, losses: LossCheck): string {
   return losses.stringify(value, function (this: Record<string, unknown>, key: string, json: unknown) {
     const own = this[key]
-    if (typeof own === 'object' && types.isDate(own)) return `${MARK}d${own.getTime()}`
-    if (typeof json === 'string') return json.startsWith(MARK) ? `${MARK}s${json}` : json
+    if (typeof own === 'object' && types.isDate(own)) return `${ESCAPE}d${own.getTime()}`
+    if (typeof json === 'string') return json.startsWith(ESCAPE) ? `${ESCAPE}s${json}` : json
     const bytes = bytesOf(own) ?? bytesOf(json)
-    return bytes === undefined ? json : `${MARK}b${bytes.toString('base64')}`
+    return bytes === undefined ? json : `${ESCAPE}b${bytes.toString('base64')}`
   })
 }
 
 export function unpack(text: string): unknown {
   if (!text.includes('"\\u0000')) return JSON.parse(text)
   return JSON.parse(text, (_, json: unknown) => {
-    if (typeof json !== 'string' || !json.startsWith(MARK)) return json
+    if (typeof json !== 'string' || !json.startsWith(ESCAPE)) return json
     const rest = json.slice(2)
     return json[1] === 'b' ? Buffer.from(rest, 'base64') : json[1] === 'd' ? new Date(Number(rest)) : rest
   })

@@ -39,7 +39,7 @@ export function stamped({ type, data }: Packet, { place, server, seq }: Stamp): 
   return { type, data: [...data, `${place}.${server}.${seq}`] }
 }
 
-export class History {
+export class PacketHistory {
   /** The history has all broadcasts from this place on. */
   start: Place = 0n
   readonly #entries = new Ring<Entry>(Number.POSITIVE_INFINITY)

@@ -6,10 +6,10 @@ import { onAbort } from '../../call/aborts.ts'
 import { lossCheckOf } from '../warn.ts'
 import { Bus, type BusListener, type Delivery, type Place } from './bus.ts'
 import { pack, type Reply, type Request, unpack } from './format.ts'
-import { History, isRecoverable } from './history.ts'
+import { isRecoverable, PacketHistory } from './history.ts'
 import type { Settings } from './options.ts'
 import { awayMsOf, type IoServer, pongMsOf } from './server.ts'
-import { Sessions } from './sessions.ts'
+import { SocketSessions } from './sessions.ts'
 
 /** How long a server that closes tries to store its sessions and publish its last events. */
 const CLOSE_MS: Millis = 5000
@@ -40,9 +40,9 @@ export class Hub implements BusListener {
   readonly bus: Bus
   readonly namespaces: Map<string, Receiver> = new Map()
   /** Undefined without connection state recovery. */
-  readonly sessions: Sessions | undefined
+  readonly sessions: SocketSessions | undefined
   readonly #settings: Settings
-  readonly #history: History | undefined
+  readonly #history: PacketHistory | undefined
   readonly #asked = new Map<number, Asked>()
   readonly #leaveSignal: () => void
   #lastId = 0
@@ -55,8 +55,8 @@ export class Hub implements BusListener {
     this.bus = new Bus(settings, this, keepMs())
     this.#leaveSignal = onAbort(settings.troupe.signal, () => void this.close())
     if (awayMs === undefined) return
-    this.#history = new History(keepMs)
-    this.sessions = new Sessions({
+    this.#history = new PacketHistory(keepMs)
+    this.sessions = new SocketSessions({
       settings,
       server,
       bus: this.bus,

@@ -14,11 +14,11 @@ import type { Revision } from '../../contract/contract.ts'
 import { lossCheckOf } from '../warn.ts'
 import type { Bus, Place } from './bus.ts'
 import { pack, unpack } from './format.ts'
-import { type History, readStamp, type Stamp } from './history.ts'
+import { type PacketHistory, readStamp, type Stamp } from './history.ts'
 import type { Settings } from './options.ts'
 import { awayMsOf, type IoServer, type IoSocket, pongMsOf } from './server.ts'
 
-const AGAIN_MS: Millis = 1000
+const RETRY_DELAY_MS: Millis = 1000
 /** The most characters of a session's state. */
 const MOST_STATE = 256 * 1024
 
@@ -54,12 +54,12 @@ export interface SessionParts {
   readonly settings: Settings
   readonly server: IoServer
   readonly bus: Bus
-  readonly history: History
+  readonly history: PacketHistory
   /** Resolves when the owner has stored the final state of a session, or has left. */
   release(nsp: string, key: string, owner: string): Promise<unknown>
 }
 
-export class Sessions {
+export class SocketSessions {
   readonly #losses = lossCheckOf('troupe/socket.io')
   readonly #parts: SessionParts
   readonly #map: TroupeMap<Stored>
@@ -200,7 +200,7 @@ export class Sessions {
         if (settings.troupe.signal.aborted) break
         settings.report(error)
         if (!isTransient(error) || performance.now() > until) break
-        await sleep(AGAIN_MS, undefined, { ref: false })
+        await sleep(RETRY_DELAY_MS, undefined, { ref: false })
       }
     }
     kept.saving = undefined

@@ -20,7 +20,7 @@ interface WithCookie {
   readonly cookie?: { readonly expires?: Date | string | null | undefined }
 }
 
-export class Sessions<Session extends WithCookie> implements StoreMap<string> {
+export class WebSessions<Session extends WithCookie> implements StoreMap<string> {
   readonly map: StoreMap<string>['map']
   readonly call: StoreMap<string>['call']
   readonly #ttl: Millis

@@ -30,7 +30,7 @@ export type Reached<Node> = { readonly own: Node } | { readonly channel: Channel
 const TIMEOUT_MS: Millis = 120_000
 /** After how long a program says that it waits. */
 const NOTICE_MS: Millis = 5000
-const AGAIN_MS: Millis = 25
+const RETRY_DELAY_MS: Millis = 25
 
 /**
  * Starts the node of a data directory, or connects to it if another program of this application runs it.
@@ -58,29 +58,29 @@ export async function reachNode<Node>(
       const message = `this program waits for another one, which starts or closes the node of ${directory}. End that program if it hangs. The wait ends after ${TIMEOUT_MS / 1000} s.`
       log?.add({ level: 'warn', module: 'cluster', code: 'DIRECTORY_IN_USE', message })
     }
-    await sleep(AGAIN_MS * (0.5 + Math.random()))
+    await sleep(RETRY_DELAY_MS * (0.5 + Math.random()))
     signal?.throwIfAborted()
   }
   return { own: await start(invitation) }
 }
 
 /** The shared state of all programs in one process that have the same data directory. */
-export interface Household extends SharedNotes {
+export interface DirectoryShare extends SharedNotes {
   readonly directory: string
   /** The open Troupes, the earliest first. */
   readonly troupes: Set<Predecessor>
 }
 
-/** Returns the household of a data directory. Undefined if the node locks no directory. */
-export function householdOf(settings: Settings): Household | undefined {
+/** Returns the shared state of a data directory. Undefined if the node locks no directory. */
+export function shareOf(settings: Settings): DirectoryShare | undefined {
   const given = directoryOf(settings)
   if (given === undefined) return undefined
-  const all = processWide('households', () => new Map<string, Household>())
+  const all = processWide('households', () => new Map<string, DirectoryShare>())
   for (const [name, { troupes }] of all) if (troupes.size === 0) all.delete(name)
   const directory = realPathOf(given)
-  const household = all.get(directory) ?? { directory, troupes: new Set() }
-  all.set(directory, household)
-  return household
+  const share = all.get(directory) ?? { directory, troupes: new Set() }
+  all.set(directory, share)
+  return share
 }
 
 /** Whether `reachNode` has failed because the node of the host has stopped by itself. */

@@ -8,14 +8,14 @@ import type { Nodes } from '../../contract/contract.ts'
 import type { CollectorOptions } from '../../telemetry/export/settings.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import { LogLevels } from '../../telemetry/log/levels.ts'
-import { Log, type Outlet } from '../../telemetry/log/log.ts'
+import { Log, type LogSink } from '../../telemetry/log/log.ts'
 import { logFields, logTo } from '../../telemetry/log/logger.ts'
-import { Program } from '../otel/program.ts'
+import { ProgramTelemetry } from '../otel/program.ts'
 import { RealClock } from '../system/clock.ts'
 import { COMMAND } from '../system/command.ts'
 
 /** Creates the log for a thread of this process. */
-export function threadLog({ logLevel, logErrors }: Pick<LogSettings, 'logLevel' | 'logErrors'>, show: Outlet): Log {
+export function threadLog({ logLevel, logErrors }: Pick<LogSettings, 'logLevel' | 'logErrors'>, show: LogSink): Log {
   const clock = new RealClock()
   const levels = new LogLevels(logLevel)
   return new Log({ wallTime: () => clock.wallTime(), levels, showsErrors: logErrors === 'shown' }, show)
@@ -28,7 +28,7 @@ export class ProcessLog extends Log {
   /** How events are printed on stderr. */
   readonly format: LogFormat
   /** The program whose events these are. */
-  readonly program: Program
+  readonly program: ProgramTelemetry
 
   constructor(settings: LogSettings & CollectorOptions) {
     const { logger, logLevel, logFormat, logErrors } = settings
@@ -40,7 +40,7 @@ export class ProcessLog extends Log {
     )
     this.hasLogger = logger !== undefined
     this.format = logFormat
-    this.program = new Program(settings, this)
+    this.program = new ProgramTelemetry(settings, this)
     for (const message of this.program.otel.warnings)
       this.add({ level: 'warn', module: 'otel', code: 'VARIABLE_IGNORED', message })
   }
@@ -72,7 +72,7 @@ const MOST_EVENTS = 100
 const TIMEOUT_MS: Millis = 2_000
 
 /** Sends the events of a program without a node to the cluster, so that people find them in one place. */
-export function reporter(nodes: Nodes): Outlet {
+export function reporter(nodes: Nodes): LogSink {
   let events: LogEvent[] = []
   return (event) => {
     if (events.length === 0) {

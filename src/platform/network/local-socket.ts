@@ -11,8 +11,8 @@ import { TroupeError } from '../../base/error.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import { type Agreement, Handshake, type HandshakeSettings } from '../../native/format/wire/handshake.ts'
 import { HANDSHAKE_LIMITS, shakeHands, systemCrypto } from './handshake.ts'
+import { IncomingHandshakes } from './incoming-handshakes.ts'
 import { NETWORK_LIMITS } from './network-limits.ts'
-import { Reception } from './reception.ts'
 import { readInTurns } from './socket-turns.ts'
 import { CLIENT_BUDGET_BYTES, TcpChannel } from './tcp-channel.ts'
 
@@ -34,7 +34,7 @@ export async function openLocalSocket(key: string, owner: LocalSocketOwner): Pro
   const admit = (): void => {
     if (failed.aborted) throw new TroupeError('DIRECTORY_IN_USE', `the node has stopped: ${failed.reason}`)
   }
-  const reception = new Reception({
+  const reception = new IncomingHandshakes({
     handshake: () => handshakeOf('listener', key, { role: 'peer', node, cluster, admit }),
     done: (socket, result) => {
       if (result.type === 'accepted') owner.accept(channelOver(socket, result.agreement))

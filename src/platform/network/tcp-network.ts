@@ -19,9 +19,9 @@ import { type Change, type Credentials, NO_CREDENTIALS } from './credentials.ts'
 import type { Dialer } from './dialer.ts'
 import { Dialers } from './dialers.ts'
 import { type HandshakeResult, hangUp, type Identify, systemCrypto } from './handshake.ts'
+import { IncomingHandshakes } from './incoming-handshakes.ts'
 import { type Bound, bindServers } from './listener.ts'
 import { NETWORK_LIMITS, type NetworkLimits } from './network-limits.ts'
-import { Reception } from './reception.ts'
 import { TcpChannel, type TcpChannelSettings } from './tcp-channel.ts'
 
 export interface TcpNetworkOptions extends Pick<TcpChannelSettings, 'reclaimer' | 'input'> {
@@ -89,7 +89,7 @@ export class TcpNetwork implements Network {
   readonly #dialers: Dialers
   /** The time since which each address has refused this node as a duplicate. */
   readonly #refusedSince = new Map<string, Millis>()
-  readonly #reception: Reception
+  readonly #incoming: IncomingHandshakes
   /** The clients, with the secrets with which their connections were opened. */
   readonly #clients = new Map<TcpChannel, Uint8Array | undefined>()
   readonly #clientBuffers: ClientBuffers
@@ -117,7 +117,7 @@ export class TcpNetwork implements Network {
       random: options.random,
       limits: this.#limits,
     })
-    this.#reception = new Reception({
+    this.#incoming = new IncomingHandshakes({
       handshake: (identify) => this.#handshake('listener', identify),
       done: (socket, result) => this.#greeted(socket, result),
       refused: (from, error) => options.refusedStranger?.(from, error),
@@ -199,7 +199,7 @@ export class TcpNetwork implements Network {
     clearInterval(this.#silenceTimer)
     for (const server of this.#listener?.servers ?? []) server.close()
     this.#dialers.close()
-    this.#reception.close()
+    this.#incoming.close()
     for (const [node, { channel }] of this.#peers) {
       if (this.#dialers.leadsTo(node)) channel.send(Uint8Array.of(FRAME.farewell))
       channel.close()
@@ -326,7 +326,7 @@ export class TcpNetwork implements Network {
       socket.on('error', () => {}).destroy()
       return
     }
-    this.#reception.answer(socket)
+    this.#incoming.answer(socket)
   }
 
   #greeted(socket: Socket, result: HandshakeResult): void {

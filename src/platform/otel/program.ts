@@ -13,7 +13,7 @@ import { type OtelSettings, readOtel } from './settings.ts'
 /** How many programs this thread has opened. */
 let opened = 0
 
-export class Program {
+export class ProgramTelemetry {
   readonly otel: OtelSettings
   /** The name that all replicas of the program share. */
   readonly service: string

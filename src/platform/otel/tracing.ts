@@ -6,9 +6,9 @@ import type { SpanRecord } from '../../telemetry/span.ts'
 import type { TraceScope } from '../../telemetry/trace/scope.ts'
 import type { TraceScopes } from '../../telemetry/trace/tracer.ts'
 import { OpenTelemetrySdk, openTelemetry } from './otel.ts'
-import type { Program } from './program.ts'
+import type { ProgramTelemetry } from './program.ts'
 
-export function tracingOf(program: Program): NonNullable<TroupeParts['tracing']> {
+export function tracingOf(program: ProgramTelemetry): NonNullable<TroupeParts['tracing']> {
   const sdk = new OpenTelemetrySdk(openTelemetry)
   const { sampler, withheld } = program.otel
   const ratioOf = ({ parentId }: SpanRecord): number | undefined => {

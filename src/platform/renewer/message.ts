@@ -5,13 +5,13 @@ import type { Delegation } from '../../native/client/route/renewer.ts'
 import type { CredentialSettings } from '../network/credentials.ts'
 
 /** How a renewer in a thread of its own reaches the cluster: as a client, or through the local socket of a data directory. */
-export type Way =
+export type RenewerRoute =
   | (CredentialSettings & { readonly connect: readonly string[]; readonly cluster: string | undefined })
   | { readonly directory: string }
 
 /** The data with which the thread of a renewer starts. */
 export interface RenewerData {
-  readonly way: Way
+  readonly way: RenewerRoute
   readonly port: MessagePort
 }
 

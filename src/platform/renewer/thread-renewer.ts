@@ -7,7 +7,7 @@ import type { Log } from '../../telemetry/log/log.ts'
 import { RealClock } from '../system/clock.ts'
 import { engineEntry, startOwnThread } from '../thread/thread-file.ts'
 import { failRenewer } from './failure.ts'
-import type { RenewerData, ToRenewer, Way } from './message.ts'
+import type { RenewerData, RenewerRoute, ToRenewer } from './message.ts'
 import { SharedRenewals } from './shared-renewals.ts'
 
 /** Lets another thread serve the renewer's port. Rejects if that thread fails. */
@@ -54,7 +54,7 @@ export class ThreadRenewer<Task = Delegation> {
 }
 
 /** Runs a renewer in a thread of its own. The thread has the engine's entry file, which every bundle contains. */
-export async function startRenewerThread(way: Way, port: MessagePort): Promise<void> {
+export async function startRenewerThread(way: RenewerRoute, port: MessagePort): Promise<void> {
   const workerData: RenewerData = { way, port }
   const worker = startOwnThread(await engineEntry(), { workerData, transferList: [port], name: 'troupe renewer' })
   worker.unref()

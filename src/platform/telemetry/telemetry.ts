@@ -151,7 +151,7 @@ export class Telemetry implements SpanExchange {
     this.#droppedSpans = 0
   }
 
-  /** Returns an outlet for a client that exports its spans itself, and also hands them to a node for the console. */
+  /** Returns an exporter for a client that exports its spans itself, and also hands them to a node for the console. */
   beside(node: SpanExchange | undefined): SpanExchange | undefined {
     if (!this.#exportsSpans) return undefined
     const report = (spans: readonly SpanRecord[]): void => {

@@ -13,18 +13,18 @@ export interface LogPorts {
 }
 
 /** Gets events, such as the application's logger, a store, or another thread. */
-export type Outlet = (event: LogEvent) => void
+export type LogSink = (event: LogEvent) => void
 
 export class Log {
   /** The name of the node in this process, as soon as it is known. */
   node: string | undefined
   readonly levels: LogLevels
   readonly #ports: LogPorts
-  readonly #show: Outlet
-  readonly #exports: Outlet[] = []
-  readonly #keepers: Outlet[] = []
+  readonly #show: LogSink
+  readonly #exports: LogSink[] = []
+  readonly #keepers: LogSink[] = []
 
-  constructor(ports: LogPorts, show: Outlet = () => {}) {
+  constructor(ports: LogPorts, show: LogSink = () => {}) {
     this.#ports = ports
     this.#show = show
     this.levels = ports.levels ?? new LogLevels()
@@ -42,12 +42,12 @@ export class Log {
   }
 
   /** Passes each event that is shown from now on to `send`, too. */
-  exportTo(send: Outlet): void {
+  exportTo(send: LogSink): void {
     this.#exports.push(send)
   }
 
   /** Passes all events from now on to `keep`, too. */
-  attach(keep: Outlet): void {
+  attach(keep: LogSink): void {
     this.#keepers.push(keep)
   }
 

@@ -44,11 +44,11 @@ export class TraceStore {
   readonly #maxBytes: number
   readonly #ratio: number
   readonly #usual = new UsualDurations()
-  readonly #ordinary = new Shelf()
+  readonly #ordinary = new TraceBuffer()
   /** Traces with a slow span, or with a message that was delivered again. */
-  readonly #notable = new Shelf()
-  readonly #failed = new Shelf()
-  readonly #shelves: readonly Shelf[] = [this.#ordinary, this.#notable, this.#failed]
+  readonly #notable = new TraceBuffer()
+  readonly #failed = new TraceBuffer()
+  readonly #buffers: readonly TraceBuffer[] = [this.#ordinary, this.#notable, this.#failed]
 
   constructor({ maxBytes = DEFAULT_BYTES, ratio = 1 }: TraceStoreOptions = {}) {
     this.#maxBytes = maxBytes
@@ -57,7 +57,7 @@ export class TraceStore {
 
   /** About how much memory the traces take. */
   get bytes(): number {
-    return this.#shelves.reduce((sum, shelf) => sum + shelf.bytes, 0)
+    return this.#buffers.reduce((sum, buffer) => sum + buffer.bytes, 0)
   }
 
   /**
@@ -75,7 +75,7 @@ export class TraceStore {
 
   /** Returns the newest traces that fit the filter. */
   traces(filter: TraceFilter): readonly TraceSummary[] {
-    const traces = this.#shelves.flatMap((shelf) => [...shelf.traces.values()])
+    const traces = this.#buffers.flatMap((buffer) => [...buffer.traces.values()])
     const fitting = traces.filter(({ summary, spans }) => fits(filter, summary, spans))
     return newest(
       fitting.map((trace) => trace.summary),
@@ -85,7 +85,7 @@ export class TraceStore {
 
   /** Returns the spans of a trace in the order in which they came. Undefined if this store has none of the trace. */
   trace(traceId: string): TraceParts | undefined {
-    const trace = this.#shelfOf(traceId)?.traces.get(traceId)
+    const trace = this.#bufferOf(traceId)?.traces.get(traceId)
     return trace && { traceId, spans: trace.spans, omitted: trace.omitted }
   }
 
@@ -94,27 +94,27 @@ export class TraceStore {
    */
   #add(span: SpanRecord): readonly SpanRecord[] {
     const { traceId } = span
-    const before = this.#shelfOf(traceId)
+    const before = this.#bufferOf(traceId)
     const known = before?.traces.get(traceId)
-    const shelf = this.#shelfFor(span, before)
+    const buffer = this.#bufferFor(span, before)
     if (known !== undefined) before?.remove(known)
     const summary = known === undefined ? summarize(span) : joinSummaries(known.summary, summarize(span))
     const { spans = [], bytes = TRACE_BYTES, omitted = 0, isChosen: wasChosen = false }: Partial<Trace> = known ?? {}
     const isNeeded = span.hasFailed === true || span.parentId === undefined
     const hasRoom = spans.length < MAX_TRACE_SPANS - (isNeeded ? 0 : SPARE_SPANS)
     if (hasRoom) spans.push(span)
-    const isChosen = wasChosen || shelf !== this.#ordinary || isSampled(traceId, span.ratio ?? this.#ratio)
+    const isChosen = wasChosen || buffer !== this.#ordinary || isSampled(traceId, span.ratio ?? this.#ratio)
     const size = hasRoom ? { bytes: bytes + spanBytes(span), omitted } : { bytes, omitted: omitted + 1 }
-    shelf.insert({ summary, spans, isChosen, ...size })
+    buffer.insert({ summary, spans, isChosen, ...size })
     if (!isChosen) return []
     return wasChosen ? spans.slice(spans.length - (hasRoom ? 1 : 0)) : spans
   }
 
-  #shelfOf(traceId: string): Shelf | undefined {
-    return this.#shelves.find((shelf) => shelf.traces.has(traceId))
+  #bufferOf(traceId: string): TraceBuffer | undefined {
+    return this.#buffers.find((buffer) => buffer.traces.has(traceId))
   }
 
-  #shelfFor(span: SpanRecord, before: Shelf | undefined): Shelf {
+  #bufferFor(span: SpanRecord, before: TraceBuffer | undefined): TraceBuffer {
     const isSlow = this.#usual.isSlow(span)
     if (span.hasFailed === true || before === this.#failed) return this.#failed
     const isRedelivered = Number(span.attributes['troupe.message.attempt'] ?? 1) > 1
@@ -126,12 +126,12 @@ export class TraceStore {
    * which are rare, stay longer than the rest.
    */
   #forgetOne(): void {
-    this.#shelves.reduce((one, other) => (other.bytes > one.bytes ? other : one)).forgetOldest()
+    this.#buffers.reduce((one, other) => (other.bytes > one.bytes ? other : one)).forgetOldest()
   }
 }
 
 /** The traces of one kind by their ids. The trace that was changed least recently is the first. */
-class Shelf {
+class TraceBuffer {
   readonly traces = new Map<string, Trace>()
   bytes = 0
   /**

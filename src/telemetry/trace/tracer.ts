@@ -15,7 +15,7 @@ export interface TraceScopes {
 }
 
 /** Carries finished spans to those who collect them. */
-export interface SpanOutlet {
+export interface SpanExporter {
   readonly isWanted: boolean | undefined
   report(spans: readonly SpanRecord[]): void
 }
@@ -24,7 +24,7 @@ export interface TracerPorts extends TimePorts {
   readonly random: Random
   /** The name of this program, which people see in traces. */
   readonly service: string
-  readonly outlet?: SpanOutlet | undefined
+  readonly exporter?: SpanExporter | undefined
   /**
    * Follows running code through its promises. Without `scopes`, calls in a handler begin traces of their own, unless
    * the application's tracing follows the code.
@@ -70,13 +70,13 @@ export class Tracer implements SpanSink {
 
   /** Whether anybody wants spans. */
   get isOn(): boolean {
-    return this.#ports.outlet?.isWanted === true || this.#isSdkOn()
+    return this.#ports.exporter?.isWanted === true || this.#isSdkOn()
   }
 
   /** Whether a call can have a span. The first span may begin before it is known whether somebody collects spans. */
   get mayTrace(): boolean {
-    const { outlet } = this.#ports
-    return (outlet !== undefined && outlet.isWanted !== false) || this.#isSdkOn()
+    const { exporter } = this.#ports
+    return (exporter !== undefined && exporter.isWanted !== false) || this.#isSdkOn()
   }
 
   /** No getter, because V8 calls its runtime for each private one. */
@@ -106,10 +106,10 @@ export class Tracer implements SpanSink {
    * Ask once for each call, before anything is allocated for its span.
    */
   takesCall(): boolean {
-    const { outlet } = this.#ports
+    const { exporter } = this.#ports
     // Look for the application's tracing only once, because that takes longer than the rest.
     const isSdkOn = this.#isSdkOn()
-    if (!isSdkOn && (outlet === undefined || outlet.isWanted === false)) return false
+    if (!isSdkOn && (exporter === undefined || exporter.isWanted === false)) return false
     return this.takesCallIn(this.#scope(isSdkOn))
   }
 
@@ -120,7 +120,7 @@ export class Tracer implements SpanSink {
 
   /** Whether a failed or slow call without a span gets a trace. The application's own tracing decides for itself. */
   takesNotable(): boolean {
-    return this.#ports.outlet?.isWanted === true && !this.#isSdkOn() && this.#notable.take()
+    return this.#ports.exporter?.isWanted === true && !this.#isSdkOn() && this.#notable.take()
   }
 
   /** Begins a span only if the running code belongs to a sampled trace. */
@@ -212,10 +212,10 @@ export class Tracer implements SpanSink {
   /** Takes a span that has ended. Spans are sent a moment later. */
   ended(span: SpanRecord, stages: StageTimes | undefined, sdkSpan: SdkSpan | undefined): void {
     // The application's tracing chooses its own ids.
-    const newId = this.#ports.outlet?.isWanted === true ? () => this.#id(16) : () => ''
+    const newId = this.#ports.exporter?.isWanted === true ? () => this.#id(16) : () => ''
     const parts = stages === undefined ? [] : stageSpans(span, stages, newId)
     sdkSpan?.end(span, parts)
-    this.#toOutlet([span, ...parts])
+    this.#toExporter([span, ...parts])
   }
 
   /** Adds a span for the time from `since` until now, in which this program did nothing for the trace. */
@@ -235,7 +235,7 @@ export class Tracer implements SpanSink {
     const own = { traceId, parentId, spanId: this.#id(16), name, kind: 'internal', attributes: {} } as const
     const span: SpanRecord = { ...own, startUs, durationUs, service: this.service }
     this.#toSdk(span)
-    this.#toOutlet([span])
+    this.#toExporter([span])
   }
 
   #toSdk(span: SpanRecord): void {
@@ -244,9 +244,9 @@ export class Tracer implements SpanSink {
     if (this.#isSdkOn()) this.#ports.sdk?.begin({ name, kind, attributes: {} }, parent, startUs)?.end(span)
   }
 
-  #toOutlet(spans: readonly SpanRecord[]): void {
-    const { outlet } = this.#ports
-    if (outlet === undefined || outlet.isWanted === false) return
+  #toExporter(spans: readonly SpanRecord[]): void {
+    const { exporter } = this.#ports
+    if (exporter === undefined || exporter.isWanted === false) return
     if (this.#finished.length === 0) this.#flushLater()
     this.#finished.push(...spans)
     if (this.#finished.length >= BATCH) this.flush()
@@ -255,7 +255,7 @@ export class Tracer implements SpanSink {
   /** Keeps up to a batch of spans until a node has said whether somebody collects them. */
   #flushLater(): void {
     this.#ports.scheduler.at(this.now + GATHER_MS, () => {
-      if (this.#finished.length > 0 && this.#ports.outlet?.isWanted === undefined) this.#flushLater()
+      if (this.#finished.length > 0 && this.#ports.exporter?.isWanted === undefined) this.#flushLater()
       else this.flush()
     })
   }
@@ -264,10 +264,10 @@ export class Tracer implements SpanSink {
     if (this.#finished.length === 0) return
     const spans = this.#finished
     this.#finished = []
-    const { outlet, stamp } = this.#ports
-    if (outlet?.isWanted !== true) return
+    const { exporter, stamp } = this.#ports
+    if (exporter?.isWanted !== true) return
     if (stamp !== undefined) for (const span of spans) Object.assign(span, stamp(span))
-    outlet.report(spans)
+    exporter.report(spans)
   }
 
   #wallTime(now: Millis): Millis {

@@ -9,7 +9,7 @@ const STEP_MS = 20
 const STEPS = 500
 
 /** A program that joins, and records the events of its peers. */
-class Program implements PeerHandler {
+class RecordingPeer implements PeerHandler {
   /** The present peers, by the name with which each has joined. */
   readonly peers = new Map<string, Peer>()
   readonly events: string[] = []
@@ -56,9 +56,9 @@ async function until({ sleep }: CaseContext, holds: () => boolean, promise: stri
 }
 
 /** Joins two programs, and waits until each knows that the other has joined. */
-async function pair(context: CaseContext): Promise<readonly [Program, Program]> {
+async function pair(context: CaseContext): Promise<readonly [RecordingPeer, RecordingPeer]> {
   const { peers } = context.driver
-  const [ann, bob] = [new Program(peers, context.name, 'ann'), new Program(peers, context.name, 'bob')]
+  const [ann, bob] = [new RecordingPeer(peers, context.name, 'ann'), new RecordingPeer(peers, context.name, 'bob')]
   await until(context, () => ann.peers.size === 1 && bob.peers.size === 1, 'both programs must see each other')
   return [ann, bob]
 }
@@ -66,8 +66,8 @@ async function pair(context: CaseContext): Promise<readonly [Program, Program]> 
 export const PEER_CASES: readonly Case[] = casesOf({
   async 'programs that join under the same name see each other, but not themselves'(context) {
     const [ann, bob] = await pair(context)
-    new Program(context.driver.peers, `${context.name}-other`, 'cyd')
-    const late = new Program(context.driver.peers, context.name, 'dan')
+    new RecordingPeer(context.driver.peers, `${context.name}-other`, 'cyd')
+    const late = new RecordingPeer(context.driver.peers, context.name, 'dan')
     await late.membership.ready
     checkEqual([...late.peers.keys()].sort(), ['ann', 'bob'], 'peers when `ready` resolves')
     await until(context, () => ann.peers.size === 2, 'ann must see bob and dan')

@@ -66,7 +66,7 @@ const LOCAL: Receipt = { ...WRITTEN, guarantee: 'local' }
 
 export class MemoryKeyValue implements KeyValueFacet, Expiry {
   readonly #tables = new Map<string, Table>()
-  readonly #history: History
+  readonly #history: ChangeHistory
   readonly #calls: MemoryCalls
   readonly #checkFence: (fence: Fence, map: string, key: string) => void
   readonly #ports: TimePorts | undefined
@@ -86,7 +86,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     ports?: TimePorts,
   ) {
     this.#ports = ports
-    this.#history = new History(historyLimit)
+    this.#history = new ChangeHistory(historyLimit)
     this.#calls = calls
     this.#checkFence = checkFence
     calls.onClose(() => {
@@ -380,7 +380,7 @@ interface Selection extends KeyRange {
 }
 
 /** The newest changes of all maps, the oldest first. Invariant: `changes[i]` has the revision `forgotten + 1 + i`. */
-class History {
+class ChangeHistory {
   readonly watches = new Set<Feed<Change>>()
   isClosed = false
   readonly #changes: { readonly map: string; readonly change: Change }[] = []
@@ -432,7 +432,7 @@ class History {
 
 /** Starts a watch. It reads the history on request, so a slow consumer takes no memory. */
 function watchOf(
-  history: History,
+  history: ChangeHistory,
   selection: Selection,
   from: Revision | undefined,
   options: WatchOptions,

@@ -15,7 +15,7 @@ import { describeFailure } from '../simulation/check/ledger.ts'
 import { Computer } from '../simulation/world/computer.ts'
 import { EventQueue } from '../simulation/world/event-queue.ts'
 import { Trace } from '../simulation/world/trace.ts'
-import { MortalProgram, replacing } from '../workflow/program.ts'
+import { KillableProgram, replacing } from '../workflow/program.ts'
 import { type CodePorts, EFFECTS, Interpreter } from './interpreter.ts'
 import { Ledger } from './ledger.ts'
 import { type Part, Plans, type WorkflowName } from './plan.ts'
@@ -45,7 +45,7 @@ export class World implements CodePorts {
   readonly #scenario: RunScenario
   readonly #random: SeededRandom
   readonly #driver: MemoryDriver
-  readonly #programs = new Map<Computer, MortalProgram>()
+  readonly #programs = new Map<Computer, KillableProgram>()
   readonly #leaving = new Set<Computer>()
   #started = 0
   #version = 1
@@ -160,10 +160,10 @@ export class World implements CodePorts {
     this.ledger.changes.push({ at: this.queue.wallTime(), programs: this.#serving })
   }
 
-  #open(computer: Computer, workflows: readonly WorkflowDefinition[]): MortalProgram {
+  #open(computer: Computer, workflows: readonly WorkflowDefinition[]): KillableProgram {
     const committed = async (): Promise<void> => this.#pass('commit', computer)
     const random = this.#random.fork()
-    return new MortalProgram({ driver: this.#driver, computer, random, contexts: NO_CONTEXTS, committed }, workflows)
+    return new KillableProgram({ driver: this.#driver, computer, random, contexts: NO_CONTEXTS, committed }, workflows)
   }
 
   #disturbed(driver: MemoryDriver): MemoryDriver {

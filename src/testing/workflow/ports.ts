@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 
 /** The values of `Date` and `Math.random` for a part of the application. */
-export interface Ambience {
+export interface FakeGlobals {
   /** Gets the name of the function that was called, such as `Date.now()`. */
   now(called: string): WallMillis
   random(called: string): Random
@@ -18,7 +18,7 @@ export interface TestPorts {
   /** Waits for a promise in real time. Resolves with false if it has not settled by then. */
   within(duration: Millis, promise: Promise<unknown>): Promise<boolean>
   /** Runs work with its own time and random numbers, also after an `await`. Other code keeps the real ones. */
-  surround<Result>(ambience: Ambience, work: () => Result): Result
+  surround<Result>(globals: FakeGlobals, work: () => Result): Result
   /** Writes a value as one line. Equal values have equal texts. */
   show(value: unknown): string
 }

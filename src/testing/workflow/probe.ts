@@ -14,7 +14,7 @@ import { callKey, callTitle } from '../../api/workflow/history/record.ts'
 import { fingerprintOf } from '../../api/workflow/history/values.ts'
 import { type Random, SeededRandom } from '../../base/random.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import type { Ambience, TestPorts } from './ports.ts'
+import type { FakeGlobals, TestPorts } from './ports.ts'
 import { never, replacing } from './program.ts'
 
 /** How much later `Date` is for the code at each replay. It changes each part of a date, from the year to the millisecond. */
@@ -37,7 +37,7 @@ export interface ProbePorts extends Pick<TestPorts, 'surround'> {
 
 export function probed(definition: WorkflowDefinition, ports: ProbePorts): WorkflowDefinition {
   const random = new SeededRandom(ports.number)
-  const ambience: Ambience = {
+  const globals: FakeGlobals = {
     now: (called) => {
       ports.suspects(called)
       return ports.wallTime() + ports.number * REPLAY_LATER_MS
@@ -48,8 +48,8 @@ export function probed(definition: WorkflowDefinition, ports: ProbePorts): Workf
     },
   }
   const code = (run: WorkflowRun, input: never): Promise<unknown> => {
-    const probe = new Probe(run, ports.titleOf(definition.name, run.id), ports, ambience)
-    return ports.surround(ambience, () => definition.code(probe.run as never, input))
+    const probe = new Probe(run, ports.titleOf(definition.name, run.id), ports, globals)
+    return ports.surround(globals, () => definition.code(probe.run as never, input))
   }
   return { ...definition, code }
 }
@@ -58,11 +58,11 @@ class Probe {
   readonly run: WorkflowRun
   readonly #title: string
   readonly #ports: ProbePorts
-  readonly #ambience: Ambience
+  readonly #globals: FakeGlobals
   readonly #counts = new Map<string, number>()
 
-  constructor(run: WorkflowRun, title: string, ports: ProbePorts, ambience: Ambience) {
-    this.#ambience = ambience
+  constructor(run: WorkflowRun, title: string, ports: ProbePorts, globals: FakeGlobals) {
+    this.#globals = globals
     this.#title = title
     this.#ports = ports
     this.run = this.#wrap(run, new SeededRandom(seedOf(title)))
@@ -97,7 +97,7 @@ class Probe {
   /** The runtime calls handlers and conditions from outside the code. */
   #surrounded<Code extends (...input: never[]) => unknown>(code: Code): Code {
     if (typeof code !== 'function') return code
-    return ((...input) => this.#ports.surround(this.#ambience, () => code(...input))) as Code
+    return ((...input) => this.#ports.surround(this.#globals, () => code(...input))) as Code
   }
 
   #count(name: string): number {

@@ -23,7 +23,7 @@ export class TestComputer extends Computer {
   readonly isFaked = true
 }
 
-export class MortalProgram {
+export class KillableProgram {
   readonly troupe: Troupe
   readonly #computer: Computer
   readonly #death = new AbortController()

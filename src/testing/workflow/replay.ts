@@ -7,7 +7,7 @@ import { readRun, type StoredRun } from '../../api/workflow/call/inspect.ts'
 import type { RunListOptions } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
 import { decodeHead, encodeHead } from '../../api/workflow/history/head.ts'
-import { History } from '../../api/workflow/history/history.ts'
+import { RunHistory } from '../../api/workflow/history/history.ts'
 import { callTitle, readRecords, writeRecord } from '../../api/workflow/history/record.ts'
 import { RunValues } from '../../api/workflow/history/values.ts'
 import { Replay } from '../../api/workflow/run/replay.ts'
@@ -85,7 +85,7 @@ export async function replayAll(
 }
 
 async function replayOne(ports: TestPorts, definition: WorkflowDefinition, run: NamedRun): Promise<Replay> {
-  const history = new History()
+  const history = new RunHistory()
   for (const record of run.records) history.add(record)
   const ignore = (): void => {}
   const replay = new Replay({

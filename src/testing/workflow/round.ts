@@ -19,7 +19,7 @@ import type { Computer } from '../simulation/world/computer.ts'
 import { EPOCH, EventQueue } from '../simulation/world/event-queue.ts'
 import type { TestPorts } from './ports.ts'
 import { type ProbePorts, probed } from './probe.ts'
-import { MortalProgram, TestComputer } from './program.ts'
+import { KillableProgram, TestComputer } from './program.ts'
 import { Recorder } from './recorder.ts'
 
 /** Options of `simulateWorkflow`. Its functions run once in each round. */
@@ -165,7 +165,7 @@ export class Round {
     const computer = this.#newComputer()
     const ports: ProbePorts = {
       number,
-      surround: (ambience, work) => this.#ports.surround(ambience, work),
+      surround: (globals, work) => this.#ports.surround(globals, work),
       wallTime: () => Math.floor(computer.wallTime()),
       titleOf: (workflow, id) => this.recorder.titleOf(workflow, id),
       survives: (point) => {
@@ -194,10 +194,10 @@ export class Round {
     for (const { head } of this.recorder.runs.values()) if (head.state === 'paused') this.failure ??= this.#describe()
   }
 
-  #open(computer: Computer, workflows: readonly WorkflowDefinition[]): MortalProgram {
+  #open(computer: Computer, workflows: readonly WorkflowDefinition[]): KillableProgram {
     const committed = (effects: readonly TransactionEffect[]): Promise<void> => this.#committed(effects)
     const { contexts } = this.#ports
-    return new MortalProgram(
+    return new KillableProgram(
       { driver: this.#driver, computer, random: this.#random.fork(), contexts, committed },
       workflows,
     )

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { NatsCatalog } from '../../../src/adapter/nats/catalog.ts'
 import type { NatsClient } from '../../../src/adapter/nats/client.ts'
 import { Deadline } from '../../../src/adapter/nats/client.ts'
-import type { Session } from '../../../src/adapter/rabbitmq/link.ts'
+import type { RabbitmqSession } from '../../../src/adapter/rabbitmq/link.ts'
 import { QueueTopology } from '../../../src/adapter/rabbitmq/topology.ts'
 import { LEAST_NAMES } from '../../../src/base/collection/recent-names.ts'
 import { KnownRules } from '../../../src/contract/convention/known-rules.ts'
@@ -23,7 +23,7 @@ function queuesOfRabbitmq(): Use {
     const queueBind = async (bound: { queue: string }): Promise<unknown> => bound.queue === queue && looks.push(queue)
     const ignore = (): void => {}
     const channel = { exchangeDeclare: ignore, queueDeclare: ignore, queueBind, close: ignore }
-    return topology.create({ channel: async () => channel } as unknown as Session, { queue, delay: 0 })
+    return topology.create({ channel: async () => channel } as unknown as RabbitmqSession, { queue, delay: 0 })
   }
 }
 

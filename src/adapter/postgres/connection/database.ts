@@ -26,8 +26,8 @@ import {
   unconfirmed,
 } from './failure.ts'
 import { Pool } from './pool.ts'
+import { LASTING_MS, RecurringErrors } from './recurring-errors.ts'
 import type { Servers } from './servers.ts'
-import { LASTING_MS, Troubles } from './troubles.ts'
 
 export interface Statement {
   /** The SQL of the statement, in which `@.` stands for the driver's schema. */
@@ -78,7 +78,7 @@ function workOf({ text }: Statement, [first]: Values): string {
 export class Database {
   readonly schema: string
   readonly calls: Calls = new Calls(LATE)
-  readonly troubles: Troubles = new Troubles(REAL_TIME.clock)
+  readonly recurringErrors: RecurringErrors = new RecurringErrors(REAL_TIME.clock)
   readonly values: StoredValues
   /** The receipt of each write and each linearizable read. */
   readonly receipt: Receipt
@@ -147,7 +147,7 @@ export class Database {
       this.#noteFailure(name, error)
       throw error
     })
-    this.troubles.succeeded(name)
+    this.recurringErrors.succeeded(name)
     return client
   }
 
@@ -164,15 +164,15 @@ export class Database {
   }
 
   #noteAnswer(statement: Statement, values: Values): void {
-    if (this.troubles.isEmpty) return
-    this.troubles.succeeded(CONNECTING)
-    this.troubles.succeeded(workOf(statement, values))
+    if (this.recurringErrors.isEmpty) return
+    this.recurringErrors.succeeded(CONNECTING)
+    this.recurringErrors.succeeded(workOf(statement, values))
   }
 
   #noteFailure(work: string, error: unknown): void {
     if (this.calls.closing.aborted) return
     // Any answer shows that a lost connection is back.
-    this.troubles.failed(isLoss(error) ? CONNECTING : work, failureOf(error, { mayHaveHappened: false }))
+    this.recurringErrors.failed(isLoss(error) ? CONNECTING : work, failureOf(error, { mayHaveHappened: false }))
   }
 
   #queryOf(

@@ -10,8 +10,8 @@ import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { closed } from '../../../contract/errors.ts'
 import { BACKGROUND_TIME, REAL_TIME } from '../../shared/time.ts'
+import { ServerCapacity } from './capacity.ts'
 import type { OwnClient } from './client.ts'
-import { Room } from './room.ts'
 import type { Servers } from './servers.ts'
 
 /** How often the pool looks at waiting statements. It counts looks, so that a blocked event loop adds no pressure. */
@@ -48,7 +48,7 @@ interface Waiter {
 export class Pool {
   readonly #servers: Servers
   readonly #most: number
-  readonly #room: Room
+  readonly #room: ServerCapacity
   readonly #idle: OwnClient[] = []
   /** The connections that are lent, each with the time from which `#busyMs` lacks its work. */
   readonly #lent = new Map<OwnClient, Millis>()
@@ -72,7 +72,7 @@ export class Pool {
   constructor(servers: Servers, most: number) {
     this.#servers = servers
     this.#most = most
-    this.#room = new Room(most)
+    this.#room = new ServerCapacity(most)
   }
 
   /** Lends a connection. The caller passes it to `release`, `discard` or `abandon`. */

@@ -14,7 +14,7 @@ import type { PostgresParts } from '../part/parts.ts'
 import type { PostgresRenewer } from '../part/renewer.ts'
 import { RENEWAL } from '../schema/poll-functions.ts'
 import type { PostgresWrites } from '../write/writes.ts'
-import { Slowness } from './slowness.ts'
+import { LockLatency } from './latency.ts'
 
 /** How often the driver looks at each lease. The shortest lease has 1000 ms. */
 const CHECK_MS: Millis = 150
@@ -41,7 +41,7 @@ interface Grant {
 }
 
 /** A lock or lease that this process renews. */
-class Kept {
+class RenewedLease {
   readonly ttl: Millis
   /**
    * Leases with a similar `ttl` have the same pace, and share their renewals. A lock that the renewer extends is
@@ -97,14 +97,14 @@ class Kept {
   }
 }
 
-type Entries = readonly (readonly [holder: bigint, kept: Kept])[]
+type Entries = readonly (readonly [holder: bigint, kept: RenewedLease])[]
 
 export class PostgresLeases implements Leases {
-  readonly slowness: Slowness = new Slowness()
+  readonly latency: LockLatency = new LockLatency()
   readonly #database: Database
   readonly #writes: PostgresWrites
   readonly #renewer: PostgresRenewer
-  readonly #kept = new Map<bigint, Kept>()
+  readonly #kept = new Map<bigint, RenewedLease>()
   readonly #poll: PostgresPoll
   /** The places in lines that the program carries, each with its `ttl`. */
   readonly #places = new Map<bigint, Millis>()
@@ -162,7 +162,7 @@ export class PostgresLeases implements Leases {
       pauseLimit === undefined
         ? undefined
         : ({ table: 'holds', id: holder, program: this.#poll.program, ttl, pauseLimit } as const)
-    const kept = new Kept(ttl, grant, delegation && this.#renewer.take(delegation, grant.sentAt))
+    const kept = new RenewedLease(ttl, grant, delegation && this.#renewer.take(delegation, grant.sentAt))
     this.#kept.set(holder, kept)
     this.#places.delete(holder)
     this.#poll.add(this.#askers[delegation === undefined ? 'others' : 'carried'], ttl / 3)
@@ -207,7 +207,7 @@ export class PostgresLeases implements Leases {
       this.#renewing.add(pace)
       const renewal =
         pace === CARRIED
-          ? this.#poll.ask([this.#carry(now)], this.slowness.termOf(this.#shortest(true)) / 2)
+          ? this.#poll.ask([this.#carry(now)], this.latency.termOf(this.#shortest(true)) / 2)
           : this.#renewLate(
               late.filter(([, kept]) => kept.pace === pace),
               now,
@@ -233,13 +233,13 @@ export class PostgresLeases implements Leases {
   /** Renews all carried locks and places with one row. They share the term of the longest `ttl`. */
   #carry(sentAt: Millis): Inquiry {
     const held = this.#all(true)
-    const term = this.slowness.termOf(Math.max(...this.#ttls(true)))
+    const term = this.latency.termOf(Math.max(...this.#ttls(true)))
     const holders = [...held.map(([holder]) => holder), ...this.#places.keys()]
     return {
       questions: holders.map((holder) => ({ kind: 'carried', numbers: [holder, this.#poll.program, term] })),
       isDurable: held.length > 0,
       answered: (answers) => this.#note(held, answers, sentAt, term),
-      failed: () => this.slowness.note(sentAt),
+      failed: () => this.latency.note(sentAt),
     }
   }
 
@@ -276,7 +276,7 @@ export class PostgresLeases implements Leases {
   }
 
   #note(asked: Entries, answers: readonly number[], sentAt: Millis, term?: Millis): void {
-    this.slowness.note(sentAt)
+    this.latency.note(sentAt)
     for (const [at, [holder, kept]] of asked.entries()) {
       if (answers[at] === RENEWAL.done) kept.renewed({ sentAt, term: term ?? kept.ttl })
       else if (answers[at] === RENEWAL.gone && this.#kept.get(holder) === kept) {

@@ -118,8 +118,8 @@ export class PostgresLocks implements Locks, Elections {
   async #acquire(name: string, holder: bigint, options: AcquireOptions, signal: AbortSignal): Promise<Hold> {
     const { permits, of, value, ttl, lockDelay, wait } = options
     if (options.pauseLimit !== undefined) await orAborted(this.#renewer.ready(), signal)
-    const { slowness } = this.#leases
-    const termNow = (): Millis => (options.pauseLimit === undefined ? Math.ceil(ttl) : slowness.termOf(ttl))
+    const { latency } = this.#leases
+    const termNow = (): Millis => (options.pauseLimit === undefined ? Math.ceil(ttl) : latency.termOf(ttl))
     const denials = denialRetry(`the request for '${name}'`)
     let [sentAt, term]: [Millis, Millis] = [0, 0]
     const ask = (): Promise<{ token: bigint | null; other: bigint | null; mayBeFree: boolean | null }[]> => {
@@ -130,7 +130,7 @@ export class PostgresLocks implements Locks, Elections {
     }
     for (;;) {
       const [row] = await denials.poll(ask, signal)
-      slowness.note(sentAt)
+      latency.note(sentAt)
       const { token = null, other = null } = row ?? {}
       if (other !== null) throw otherPermits(name, Number(other))
       // Ask for a longer term if the server is so slow that the lock might be lost before its first renewal.

@@ -34,7 +34,7 @@ const COLLECT: Statement = { text: 'SELECT * FROM @.collect($1)', isWrite: false
 const RENEW_MS: Millis = 2000
 /** How long a statement may take, and how long statements may fail until the peers count as lost. */
 const SILENCE_MS: Millis = 5000
-const AGAIN_MS: Millis = 200
+const RETRY_DELAY_MS: Millis = 200
 
 export interface Joining {
   readonly name: string
@@ -50,7 +50,7 @@ interface Parcel {
 }
 
 /** The time in which the server has one row for this member. No message passes from one session to the next. */
-class Session {
+class MemberSession {
   readonly id: bigint
   /** The other members, by the ids of their sessions. */
   readonly peers = new Map<bigint, PostgresPeer>()
@@ -100,7 +100,7 @@ export class PostgresMembership implements Membership {
   readonly #parts: PostgresParts
   readonly #joining: Joining
   readonly #hello: Uint8Array
-  #session = new Session(newId())
+  #session = new MemberSession(newId())
   #wakeup: Wakeup | undefined
   #isReady: () => void = () => {}
   #failReady: (error: unknown) => void = () => {}
@@ -133,7 +133,7 @@ export class PostgresMembership implements Membership {
       stop()
       if (session.shared !== undefined) session.shared.isEnded = true
       for (const sender of session.peers.keys()) this.#lose(session, sender)
-      this.#session = new Session(id + 1n)
+      this.#session = new MemberSession(id + 1n)
     }
   }
 
@@ -145,7 +145,7 @@ export class PostgresMembership implements Membership {
   }
 
   /** Renews the session until the returned function is called. */
-  #renew(session: Session): () => void {
+  #renew(session: MemberSession): () => void {
     const { notifier, poll } = this.#parts
     const leave = poll.add({
       everyMs: () => ROUND_MS,
@@ -161,7 +161,7 @@ export class PostgresMembership implements Membership {
     const stop = repeat(REAL_TIME, RENEW_MS, async () => {
       const left = session.renewedAt + RENEW_MS - REAL_TIME.clock.now()
       if (left <= 0) this.#wakeup?.nudge()
-      return Math.max(left, AGAIN_MS)
+      return Math.max(left, RETRY_DELAY_MS)
     })
     return () => {
       leave()
@@ -170,7 +170,7 @@ export class PostgresMembership implements Membership {
   }
 
   /** Resolves when the session has ended. */
-  async #keep(session: Session, wakeup: Wakeup): Promise<void> {
+  async #keep(session: MemberSession, wakeup: Wakeup): Promise<void> {
     const { calls } = this.#parts.database
     const { clock, random } = REAL_TIME
     this.#wakeup = wakeup
@@ -186,7 +186,7 @@ export class PostgresMembership implements Membership {
         this.#report(error)
         failingSince ??= clock.now()
         if (clock.now() - failingSince >= SILENCE_MS && (session.hasJoined || this.#hasLeft)) return
-        await pauseUnlessAborted(REAL_TIME, withJitter(AGAIN_MS, random), calls.closing)
+        await pauseUnlessAborted(REAL_TIME, withJitter(RETRY_DELAY_MS, random), calls.closing)
         // Messages that wait behind a repeated turn need another statement.
         wakeup.wake()
       }
@@ -194,7 +194,7 @@ export class PostgresMembership implements Membership {
   }
 
   /** Returns whether the session goes on. */
-  async #exchange(session: Session, signal: AbortSignal): Promise<boolean> {
+  async #exchange(session: MemberSession, signal: AbortSignal): Promise<boolean> {
     const { database, notifier } = this.#parts
     if (!session.hasJoined) await database.attempt(JOIN, [session.id, bytesOf(this.#joining.name), this.#hello], signal)
     session.hasJoined = true
@@ -216,7 +216,7 @@ export class PostgresMembership implements Membership {
     return true
   }
 
-  #receive(session: Session, { sender, turn, bytes }: Parcel): void {
+  #receive(session: MemberSession, { sender, turn, bytes }: Parcel): void {
     if (sender === null) return
     const { handler } = this.#joining
     session.read.set(sender, turn)
@@ -229,7 +229,7 @@ export class PostgresMembership implements Membership {
     }
   }
 
-  #lose({ peers }: Session, sender: bigint): void {
+  #lose({ peers }: MemberSession, sender: bigint): void {
     const peer = peers.get(sender)
     peers.delete(sender)
     peer?.end()

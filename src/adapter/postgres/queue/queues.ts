@@ -31,7 +31,7 @@ import { type Asker, type Question, ROUND_MS } from '../connection/poll.ts'
 import { type CommitParts, commit } from '../write/committing.ts'
 import { Sending } from '../write/sending.ts'
 import { type Change, type Lease, Settling } from '../write/settling.ts'
-import { Intake } from './intake.ts'
+import { FetchPolicy } from './fetch-policy.ts'
 import { deferAttempts } from './suspects.ts'
 
 /** The pauses of a consumer whose work seems due, but yields no message: a transaction may have locked its row. */
@@ -140,7 +140,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   readonly #name: string
   readonly #begins: boolean
   readonly #held = new Map<bigint, PostgresMessage>()
-  readonly #intake: Intake
+  readonly #fetchPolicy: FetchPolicy
 
   constructor(parts: CommitParts, settling: Settling, queue: NamedQueue, options: ConsumeOptions) {
     this.#parts = parts
@@ -148,7 +148,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     this.#queue = queue
     this.#name = options.consumer.replaceAll('\0', '')
     this.#begins = options.begins === true
-    this.#intake = new Intake(options)
+    this.#fetchPolicy = new FetchPolicy(options)
   }
 
   async run(feed: MessageFeed): Promise<void> {
@@ -172,8 +172,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     // Until a settlement has failed, the consumer does not regard the message as its own.
     const isEnd = outcome.type !== 'extend' && outcome.type !== 'progress'
     if (isEnd) this.#held.delete(lease.id)
-    if (outcome.type === 'acknowledge') this.#intake.countAcknowledgement(1)
-    else if (isEnd) this.#intake.endBacklog()
+    if (outcome.type === 'acknowledge') this.#fetchPolicy.countAcknowledgement(1)
+    else if (isEnd) this.#fetchPolicy.endBacklog()
     try {
       if (outcome.type === 'acknowledge') await this.#settling.acknowledge(queue, lease, options)
       else if (outcome.type === 'commit') await commit(this.#parts, { queue, ...lease }, outcome.effects, options)
@@ -182,7 +182,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
       if (isEnd) this.#held.set(lease.id, message)
       throw error
     } finally {
-      if (outcome.type === 'acknowledge') this.#intake.countAcknowledgement(-1)
+      if (outcome.type === 'acknowledge') this.#fetchPolicy.countAcknowledgement(-1)
     }
   }
 
@@ -194,7 +194,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const { notifier, defined } = this.#parts
     const { signal } = feed
     for (let futile = 0; !signal.aborted; ) {
-      const room = await this.#intake.wanted(feed)
+      const room = await this.#fetchPolicy.wanted(feed)
       // Stop here if the consumer has ended: its end makes room, too.
       if (signal.aborted) return
       if (room === 0) continue
@@ -231,7 +231,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     // After an outage, a lease that counts from the first attempt would end before its handler has had a chance.
     const isStale =
       performance.now() - takenAt > Math.max(ROUND_MS, Number(rows[0]?.leaseMs ?? Number.POSITIVE_INFINITY) / 2)
-    if (isStale || (isAhead && !(await this.#intake.fits(rows.length, feed))) || feed.signal.aborted) {
+    if (isStale || (isAhead && !(await this.#fetchPolicy.fits(rows.length, feed))) || feed.signal.aborted) {
       if (rows.length === 0) return outlook
       await database.attempt(GIVE_BACK, [queue, token], database.calls.closing)
       notifier.notify(topicOf('queue', queue))
@@ -259,15 +259,15 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     for (let isAgain = false; ; isAgain = true) {
       try {
         const values = [this.#queue.name, room, token, this.#name]
-        if (!isAgain && this.#intake.hasBacklog) {
+        if (!isAgain && this.#fetchPolicy.hasBacklog) {
           const more = await database.attempt<TakeRow>(TAKE_MORE, values, database.calls.closing)
-          if (more.length < room) this.#intake.endBacklog()
+          if (more.length < room) this.#fetchPolicy.endBacklog()
           return more.length > 0 ? more : [{ id: null, nextMs: 0 }]
         }
         const rows = await database.attempt<TakeRow>(TAKE, [...values, isAgain], database.calls.closing)
         const isPlain =
           rows.length === room && rows.every((row) => row.id !== null && row.key === null && row.nextMs === 0)
-        if (isPlain) this.#intake.noteBacklog()
+        if (isPlain) this.#fetchPolicy.noteBacklog()
         return rows
       } catch (error) {
         if (signal.aborted || !mayPass(error)) throw error
@@ -317,7 +317,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   }
 }
 
-/** Somebody may repair what the server complains about, such as a trigger. `Troubles` reports it meanwhile. */
+/** Somebody may repair what the server complains about, such as a trigger. `RecurringErrors` reports it meanwhile. */
 function mayPass(error: unknown): boolean {
   return isRetryable(error) || (isTroupeError(error, 'INTERNAL') && causeOf(error).code !== undefined)
 }

@@ -43,7 +43,7 @@ const FIRE_IF_FREE: Statement = {
   isWrite: false,
 }
 /** The pause after a schedule could not fire. */
-const AGAIN_MS: Millis = 250
+const RETRY_DELAY_MS: Millis = 250
 const PAUSE: Statement = {
   text: 'UPDATE @.schedules SET is_paused = $3 WHERE queue = $1 AND id = $2 RETURNING queue',
   isWrite: false,
@@ -154,7 +154,7 @@ export class PostgresSchedules implements Schedules {
           // One schedule that cannot fire must not hold up the others.
           if (!(await this.#fire(FIRE_IF_FREE, row, LATENESS_MS.outage).catch(() => false))) hasFailed = true
         }
-        if (hasFailed) ms = AGAIN_MS
+        if (hasFailed) ms = RETRY_DELAY_MS
         else ms = (await database.attempt<{ ms: number | null }>(NEXT, [], closing))[0]?.ms ?? null
       } catch {
         // Ignore the failure, because the next round tries again.

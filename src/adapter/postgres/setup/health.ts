@@ -46,7 +46,7 @@ export class PostgresHealth {
     this.#report = report ?? this.#report
     if (this.#isTool !== undefined) return
     this.#isTool = !maintains
-    this.#database.troubles.listener = (error, isNew, lastsMs) => {
+    this.#database.recurringErrors.listener = (error, isNew, lastsMs) => {
       if (isNew) this.#report(repeated([error]))
       if (maintains && !this.#isSharing) void this.#share(error, lastsMs)
     }
@@ -56,12 +56,12 @@ export class PostgresHealth {
   async ping(signal: AbortSignal): Promise<void> {
     const database = this.#database
     await checkWritable(database, signal).catch((error: unknown) => {
-      const { present } = database.troubles
+      const { present } = database.recurringErrors
       throw isTroupeError(error, 'TIMEOUT') && present.length > 0 ? repeated(present) : error
     })
     if (this.#isTool === true || this.#obstacle !== undefined) await this.#check(signal)
     const shared = this.#isTool === true ? await database.run<Trouble>(SHARED, [], signal) : []
-    const troubles = [...database.troubles.present, ...shared]
+    const troubles = [...database.recurringErrors.present, ...shared]
     const problem = this.#obstacle ?? (troubles.length > 0 ? repeated(troubles) : undefined)
     if (problem !== undefined) throw new TroupeError(problem.code, problem.message, { details: { isReached: true } })
   }

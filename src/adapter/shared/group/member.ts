@@ -57,7 +57,7 @@ interface Commits {
 
 type Change = (state: GroupState | undefined) => GroupState | undefined
 
-export class GroupMember {
+export class AdapterGroupMember {
   readonly outages: Outages = new Outages(SESSION_MS)
   readonly #id = randomUUID()
   readonly #options: GroupOptions

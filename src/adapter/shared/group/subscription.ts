@@ -8,7 +8,7 @@ import type { CallOptions, Position, RecordBatch, SubscribeOptions } from '../..
 import type { Calls } from '../calls.ts'
 import type { OpenFeeds } from '../feeds.ts'
 import { REAL_TIME } from '../time.ts'
-import { GroupMember } from './member.ts'
+import { AdapterGroupMember } from './member.ts'
 import type { TextStore } from './record.ts'
 import type { Start } from './state.ts'
 
@@ -49,7 +49,7 @@ class GroupSubscription {
   readonly feed: Feed<RecordBatch>
   readonly #parts: TopicReader
   readonly #options: SubscribeOptions
-  readonly #member: GroupMember
+  readonly #member: AdapterGroupMember
   readonly #reading = new Map<number, AbortController>()
   #ready: Ready[] = []
 
@@ -65,7 +65,7 @@ class GroupSubscription {
         store.close?.()
       },
     })
-    this.#member = new GroupMember({
+    this.#member = new AdapterGroupMember({
       topic: parts.topic,
       store,
       starts: (signal) => parts.starts(options.from ?? 'earliest', signal),

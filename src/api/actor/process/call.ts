@@ -15,7 +15,7 @@ export interface Party {
  * A call between actors. It is settled once: by a reply, an error, the end of its target, a timeout or its caller's
  * signal.
  */
-export class Call extends Envelope implements Expiring {
+export class ActorCall extends Envelope implements Expiring {
   isSettled = false
   /** False for the call of another program, whose answer must leave at once. */
   hasPromise = true
@@ -29,7 +29,7 @@ export class Call extends Envelope implements Expiring {
   deadlineList: DeadlineList | undefined = undefined
   earlier: Expiring | undefined = undefined
   later: Expiring | undefined = undefined
-  #deadlines: Deadlines<Call> | undefined = undefined
+  #deadlines: Deadlines<ActorCall> | undefined = undefined
   #settled: (() => void) | undefined = undefined
   readonly #resolve: (value: unknown) => void
   readonly #reject: (reason: unknown) => void
@@ -46,7 +46,7 @@ export class Call extends Envelope implements Expiring {
   }
 
   /** Adds this call to the waiting ones until it is settled. The search for deadlocks sees only those. */
-  waitIn(deadlines: Deadlines<Call>, timeout: Millis): void {
+  waitIn(deadlines: Deadlines<ActorCall>, timeout: Millis): void {
     this.timeout = timeout
     this.#deadlines = deadlines
     deadlines.add(this, timeout)
@@ -85,7 +85,7 @@ export class Call extends Envelope implements Expiring {
   }
 
   /** Adds this call to a set until the call is settled. Returns the set. */
-  keepIn(calls: Set<Call> = new Set()): Set<Call> {
+  keepIn(calls: Set<ActorCall> = new Set()): Set<ActorCall> {
     this.onSettled(() => calls.delete(this))
     return calls.add(this)
   }

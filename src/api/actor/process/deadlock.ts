@@ -2,7 +2,7 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Deadlines } from '../../../call/deadlines.ts'
-import type { Call, Party } from './call.ts'
+import type { ActorCall, Party } from './call.ts'
 import { Process } from './process.ts'
 import type { Target } from './target.ts'
 
@@ -38,14 +38,14 @@ function waitsForStart(supervisor: Target, process: Target): boolean {
 }
 
 /** Lists, for each actor that waits for a reply, one of its calls. */
-export function waitingCalls(deadlines: Deadlines<Call>): ReadonlyMap<Party, Call> {
-  const waiting = new Map<Party, Call>()
+export function waitingCalls(deadlines: Deadlines<ActorCall>): ReadonlyMap<Party, ActorCall> {
+  const waiting = new Map<Party, ActorCall>()
   for (const call of deadlines.items(MOST_CALLS)) if (call.caller !== undefined) waiting.set(call.caller, call)
   return waiting
 }
 
 /** The error for a call that has timed out because actors wait for each other in a cycle; undefined for others. */
-export function waitingCycle(call: Call, waiting: ReadonlyMap<Party, Call>): TroupeError | undefined {
+export function waitingCycle(call: ActorCall, waiting: ReadonlyMap<Party, ActorCall>): TroupeError | undefined {
   const { caller, target } = call
   if (caller === undefined || target === undefined) return undefined
   const awaited = (party: Party): Party | undefined => {

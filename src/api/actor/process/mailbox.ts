@@ -18,7 +18,7 @@ export type MailboxRules = Required<MailboxOptions>
 export const DEFAULT_MAILBOX: MailboxRules = { count: 1_000_000, bytes: 2 ** 28, overflow: 'reject' }
 
 /** A place in a mailbox, which is valid until a message is taken. */
-export interface Mark {
+export interface MailboxCursor {
   readonly last: Envelope | undefined
   readonly removals: number
 }
@@ -28,7 +28,7 @@ export class Mailbox {
   #bytes = 0
   #first: Envelope | undefined = undefined
   #last: Envelope | undefined = undefined
-  /** How many messages were taken from the mailbox. A {@link Mark} is valid while this number stays the same. */
+  /** How many messages were taken from the mailbox. A {@link MailboxCursor} is valid while this number stays the same. */
   removals = 0
 
   get first(): Envelope | undefined {
@@ -60,7 +60,7 @@ export class Mailbox {
   }
 
   /** The present end of the mailbox, from which a later `take` can go on. */
-  get mark(): Mark {
+  get cursor(): MailboxCursor {
     return { last: this.#last, removals: this.removals }
   }
 
@@ -69,7 +69,7 @@ export class Mailbox {
    *
    * @param seen the end of the mailbox when nothing fitted before, so that those messages are not tried again
    */
-  take(fits: (envelope: Envelope) => boolean, seen?: Mark): Envelope | undefined {
+  take(fits: (envelope: Envelope) => boolean, seen?: MailboxCursor): Envelope | undefined {
     let before = seen?.removals === this.removals ? seen.last : undefined
     for (
       let envelope = before === undefined ? this.#first : before.next;

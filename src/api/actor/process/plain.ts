@@ -5,11 +5,11 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { rejectForCaller } from '../../../call/caller-stack.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
-import { Call } from './call.ts'
+import { ActorCall } from './call.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
 import { ENVELOPE, type Envelope } from './envelope.ts'
 import { type ExitReason, reasonOf } from './exit-reason.ts'
-import { DEFAULT_MAILBOX, type Mark } from './mailbox.ts'
+import { DEFAULT_MAILBOX, type MailboxCursor } from './mailbox.ts'
 import { Process, type ProcessKind } from './process.ts'
 import { ANY_PROTOCOL } from './protocol.ts'
 import { Self } from './self.ts'
@@ -32,12 +32,12 @@ export class ActorRequest {
 
   /** Replies to the caller. Does nothing for a cast, after the first reply, and after the end of the process. */
   reply(value: unknown): void {
-    if (this.#envelope instanceof Call) this.#envelope.reply(value)
+    if (this.#envelope instanceof ActorCall) this.#envelope.reply(value)
   }
 
   /** Lets the caller's promise reject with this error. */
   fail(error: Error): void {
-    if (this.#envelope instanceof Call) this.#envelope.fail(error, 'application')
+    if (this.#envelope instanceof ActorCall) this.#envelope.fail(error, 'application')
   }
 }
 
@@ -91,7 +91,7 @@ interface Receiver {
   readonly reject: (reason: unknown) => void
   timer: Timer | undefined
   /** The end of the mailbox when no message fitted: the search goes on from there. */
-  seen: Mark | undefined
+  seen: MailboxCursor | undefined
   /** Whether `resolve` gets an iterator's result instead of the message. */
   readonly isIterating: boolean
 }
@@ -102,7 +102,7 @@ class PlainProcess extends Process {
   #hasBegun = false
   #receiver: Receiver | undefined = undefined
   /** The calls that this process has taken and not answered yet. */
-  #open: Set<Call> | undefined = undefined
+  #open: Set<ActorCall> | undefined = undefined
 
   constructor(kind: ProcessKind, parent: Target | undefined, body: ProcessBody) {
     super(kind, parent)
@@ -134,7 +134,7 @@ class PlainProcess extends Process {
     try {
       const envelope = this.#find(receiver.fits, receiver.seen)
       if (envelope === undefined) {
-        receiver.seen = this.mailbox.mark
+        receiver.seen = this.mailbox.cursor
         this.phase = 'idle'
         return
       }
@@ -229,18 +229,18 @@ class PlainProcess extends Process {
     if (!this.hasEnded) this.phase = 'busy'
   }
 
-  #find(fits: Receiver['fits'], seen?: Mark): Envelope | undefined {
+  #find(fits: Receiver['fits'], seen?: MailboxCursor): Envelope | undefined {
     const { mailbox } = this
     for (;;) {
       const envelope = fits === undefined ? mailbox.shift() : mailbox.take((each) => fits(messageOf(each)), seen)
-      if (!(envelope instanceof Call)) return envelope
+      if (!(envelope instanceof ActorCall)) return envelope
       if (!envelope.isSettled) return this.#keep(envelope)
       this.world.discard(envelope, this, 'its caller does not wait any more')
     }
   }
 
   /** Remembers a call until it is settled, so that the end of this process can fail it. */
-  #keep(call: Call): Call {
+  #keep(call: ActorCall): ActorCall {
     this.#open = call.keepIn(this.#open)
     return call
   }

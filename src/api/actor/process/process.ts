@@ -2,7 +2,7 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
-import { Call } from './call.ts'
+import { ActorCall } from './call.ts'
 import { ENVELOPE, Envelope } from './envelope.ts'
 import { type ExitReason, isOrderly, readable } from './exit-reason.ts'
 import { Mailbox, type MailboxRules } from './mailbox.ts'
@@ -321,13 +321,13 @@ export abstract class Process implements Target {
   }
 
   #drop(envelope: Envelope): void {
-    if (envelope instanceof Call) envelope.fail(fullError(this))
+    if (envelope instanceof ActorCall) envelope.fail(fullError(this))
     else this.#kind.home.discard(envelope, this, 'its mailbox is full')
   }
 
   /** Returns an error to the sender of a message that nobody will handle, because the process has ended. */
   #return(envelope: Envelope, reason: ExitReason): void {
-    if (envelope instanceof Call) envelope.fail(endedError(this, reason, 'failed', this.reason))
+    if (envelope instanceof ActorCall) envelope.fail(endedError(this, reason, 'failed', this.reason))
     else if (!envelope.isNotice) this.#kind.home.discard(envelope, this, 'it has ended')
   }
 }

@@ -8,7 +8,7 @@ import type { Log } from '../../../telemetry/log/log.ts'
 import type { HandlerMeters } from '../../../telemetry/metric/handler-meters.ts'
 import { OTHER } from '../../../telemetry/metric/meters.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
-import type { Call, Party } from './call.ts'
+import type { ActorCall, Party } from './call.ts'
 import { hopelessCall, waitingCalls, waitingCycle } from './deadlock.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
 import type { Envelope } from './envelope.ts'
@@ -89,7 +89,7 @@ export interface ProgramPorts {
 export class Program implements Home {
   readonly clock: Clock
   readonly scheduler: Scheduler
-  readonly deadlines: Deadlines<Call>
+  readonly deadlines: Deadlines<ActorCall>
   /** Whether anybody wants spans, as it was when this turn of the event loop began for processes. */
   #isTraced = false
   #context: ProcessContext = { current: undefined }
@@ -122,7 +122,7 @@ export class Program implements Home {
   isStopping = false
   #ends: Process[] = []
   #isAnnouncing = false
-  #waiting: ReadonlyMap<Party, Call> | undefined = undefined
+  #waiting: ReadonlyMap<Party, ActorCall> | undefined = undefined
 
   constructor(ports: ProgramPorts) {
     this.clock = ports.clock
@@ -316,7 +316,7 @@ export class Program implements Home {
   }
 
   /** Lists the waiting calls once for a turn of the event loop, because thousands of them may time out together. */
-  #waitingCalls(): ReadonlyMap<Party, Call> {
+  #waitingCalls(): ReadonlyMap<Party, ActorCall> {
     if (this.#waiting !== undefined) return this.#waiting
     this.#waiting = waitingCalls(this.deadlines)
     this.scheduler.defer(() => {
@@ -366,7 +366,7 @@ export class Program implements Home {
   }
 }
 
-function timeoutError({ name, target, timeout }: Call): TroupeError {
+function timeoutError({ name, target, timeout }: ActorCall): TroupeError {
   const from = target === undefined ? '' : ` from ${target.type} ${target.id}`
   return new TroupeError(
     'TIMEOUT',

@@ -7,7 +7,7 @@ import { nextStep } from '../../../telemetry/trace/headers.ts'
 import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import { checkSignal } from '../../data/call.ts'
 import type { ActorCallOptions, ActorRef, Calls, Casts, Handlers } from './actor-ref.ts'
-import { Call } from './call.ts'
+import { ActorCall } from './call.ts'
 import { ENVELOPE, Envelope, type EnvelopeTrace } from './envelope.ts'
 import type { ExitReason } from './exit-reason.ts'
 import type { Sender } from './protocol.ts'
@@ -80,7 +80,7 @@ class Reference implements ActorRef, Sender {
     const { target } = this
     return new Promise((resolve, reject) => {
       refuseWithin(this.target.world, 'a message to an actor')
-      const call = new Call(name, given, resolve, reject)
+      const call = new ActorCall(name, given, resolve, reject)
       call.trace = trace
       call.caller = target.world.current
       call.target = target
@@ -129,7 +129,7 @@ class Reference implements ActorRef, Sender {
     return new Promise((resolve, reject) => {
       checkOptions('ended', options)
       // This call is never sent. It only gives the wait for the actor's end a time limit and a signal.
-      const waiting = new Call('ended', [], resolve, reject)
+      const waiting = new ActorCall('ended', [], resolve, reject)
       waiting.target = target
       const monitor: Monitor = { target, down: (reason) => waiting.reply(reason) }
       waiting.onSettled(() => target.removeMonitor(monitor))
@@ -143,7 +143,7 @@ class Reference implements ActorRef, Sender {
   }
 
   /** Ends the call after its timeout, or when its signal aborts. Returns false if the call has ended already. */
-  #limit(call: Call, { signal, timeout = DEFAULT_TIMEOUT_MS }: ActorCallOptions): boolean {
+  #limit(call: ActorCall, { signal, timeout = DEFAULT_TIMEOUT_MS }: ActorCallOptions): boolean {
     const { deadlines } = this.target.world
     if (timeout !== Number.POSITIVE_INFINITY) call.waitIn(deadlines, timeout)
     if (signal === undefined) return true

@@ -4,7 +4,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Clock, Scheduler } from '../../../base/time.ts'
 import type { Deadlines } from '../../../call/deadlines.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
-import type { Call } from './call.ts'
+import type { ActorCall } from './call.ts'
 import type { Envelope } from './envelope.ts'
 import { describeReason, type ExitReason } from './exit-reason.ts'
 import type { Protocol } from './protocol.ts'
@@ -13,7 +13,7 @@ import type { Protocol } from './protocol.ts'
 export interface World {
   readonly clock: Clock
   readonly scheduler: Scheduler
-  readonly deadlines: Deadlines<Call>
+  readonly deadlines: Deadlines<ActorCall>
   /** The tracer, if anybody wants spans. */
   readonly tracer: Tracer | undefined
   /** Whether the present call belongs to a transaction of the application. */

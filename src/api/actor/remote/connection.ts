@@ -7,7 +7,7 @@ import type { ValueCodec } from '../../../base/value/codec.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import type { Peer } from '../../../contract/contract.ts'
 import { decodeTrace, encodeTrace } from '../../../telemetry/trace/headers.ts'
-import { Call } from '../process/call.ts'
+import { ActorCall } from '../process/call.ts'
 import { ENVELOPE_BYTES, Envelope, type EnvelopeTrace } from '../process/envelope.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
 import { Process } from '../process/process.ts'
@@ -30,7 +30,7 @@ export interface ConnectionPorts {
   readonly codec: ValueCodec
   readonly exports: Exports
   /** Answers a call to this program itself, not to one of its actors. The content is one of {@link Questions}. */
-  answer(call: Call): void
+  answer(call: ActorCall): void
   /** Called when the other program has sent a signal about its groups, or about the definitions that it offers. */
   heard(from: Connection, signal: number, news: unknown): void
   /** Called when the other program is not there, and nothing refers to it any more. */
@@ -100,7 +100,7 @@ export class Connection implements Carrier {
   }
 
   deliver(to: RemoteProcess, envelope: Envelope): void {
-    const call = envelope instanceof Call ? envelope : undefined
+    const call = envelope instanceof ActorCall ? envelope : undefined
     let content: Uint8Array
     try {
       if (!this.canSend()) throw endedError(to, this.absence, 'failed')
@@ -131,7 +131,7 @@ export class Connection implements Carrier {
     if (!this.canSend()) return Promise.reject(lostError(this.program))
     return new Promise((resolve, reject) => {
       const content = this.#ports.codec.encode(question)
-      const call = new Call(question[0], question, resolve, reject)
+      const call = new ActorCall(question[0], question, resolve, reject)
       call.waitIn(this.world.deadlines, timeout)
       this.wire.sendAbout(SIGNAL.question, this.wire.addCall(call, undefined), content)
     })

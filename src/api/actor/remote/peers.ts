@@ -9,7 +9,7 @@ import type { Membership, Peer, PeerHandler, Peers } from '../../../contract/con
 import { codecOf } from '../../data/values.ts'
 import { censusOf, findActors } from '../inspect/census.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
-import type { Call } from '../process/call.ts'
+import type { ActorCall } from '../process/call.ts'
 import { BLUEPRINT, type Spawnable } from '../process/definition.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
 import type { Program } from '../process/program.ts'
@@ -253,7 +253,7 @@ export class ActorPeers implements PeerHandler {
     return referenceTo(own ?? this.#connectionTo(program).process(Number(number), type))
   }
 
-  async #answer(call: Call): Promise<void> {
+  async #answer(call: ActorCall): Promise<void> {
     const question = call.content as Questions[keyof Questions]
     try {
       if (question[0] === 'runs') call.reply(this.#exports.find(question[1]) !== undefined)

@@ -4,19 +4,19 @@ import { ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError, type Outcome, TroupeError } from '../../../base/error.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { PeerLink } from '../../link/link.ts'
-import { Call } from '../process/call.ts'
+import { ActorCall } from '../process/call.ts'
 import { describeReason, type ExitReason } from '../process/exit-reason.ts'
 import { endedError, type Target } from '../process/target.ts'
 import { SIGNAL } from './signal.ts'
 
 /** A call of this program whose reply comes from the other one. */
 interface Pending {
-  readonly call: Call
+  readonly call: ActorCall
   /** The called process; undefined for a request to the other program itself. */
   readonly target: Target | undefined
 }
 
-export class Wire extends PeerLink<Pending, Call> {
+export class Wire extends PeerLink<Pending, ActorCall> {
   readonly #codec: ValueCodec
   /** The name of the other program. */
   readonly #program: string
@@ -60,7 +60,7 @@ export class Wire extends PeerLink<Pending, Call> {
   }
 
   /** Registers a call of this program until it is settled. Returns its number. */
-  addCall(call: Call, target: Target | undefined): number {
+  addCall(call: ActorCall, target: Target | undefined): number {
     do this.#last = (this.#last + 1) >>> 0
     while (this.sent.has(this.#last))
     const number = this.#last
@@ -73,8 +73,8 @@ export class Wire extends PeerLink<Pending, Call> {
   }
 
   /** Creates the local call that stands for a call from the other program. */
-  accept(number: number, name: string, given: readonly unknown[], target?: Target): Call {
-    const call = new Call(
+  accept(number: number, name: string, given: readonly unknown[], target?: Target): ActorCall {
+    const call = new ActorCall(
       name,
       given,
       (value) => this.received.delete(number) && this.#reply(number, value, name, target),

@@ -5,7 +5,7 @@ import { detached, type Millis, type Timer } from '../../../base/time.ts'
 import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import { isPromise } from '../../data/waiting.ts'
-import { Call } from '../process/call.ts'
+import { ActorCall } from '../process/call.ts'
 import { ENVELOPE, Envelope, type EnvelopeTrace } from '../process/envelope.ts'
 import { type ExitReason, Rejection, readable, reasonOf } from '../process/exit-reason.ts'
 import { Mailbox } from '../process/mailbox.ts'
@@ -39,11 +39,11 @@ export class Server extends Process implements Running {
   readonly #behaviour: Behaviour
   readonly #self: Self
   /** The call whose handler runs now. */
-  #call: Call | undefined = undefined
+  #call: ActorCall | undefined = undefined
   /** The call that the present handler keeps waiting with `hold`. If the handler throws, this call rejects too. */
-  #holding: Call | undefined = undefined
+  #holding: ActorCall | undefined = undefined
   /** The calls that get their replies after their handlers have returned. */
-  #held: Set<Call> | undefined = undefined
+  #held: Set<ActorCall> | undefined = undefined
   /** The steps that run before the next message. */
   #steps: Mailbox | undefined = undefined
   #run: AbortController | undefined = undefined
@@ -222,7 +222,7 @@ export class Server extends Process implements Running {
   }
 
   #serve(envelope: Envelope): boolean {
-    const call = envelope instanceof Call ? envelope : undefined
+    const call = envelope instanceof ActorCall ? envelope : undefined
     if (call?.isSettled === true) {
       this.world.discard(envelope, this, 'its caller does not wait any more')
       return true

@@ -3,7 +3,7 @@
 import { isTroupeError } from '../../../base/error.ts'
 import { detached } from '../../../base/time.ts'
 import type { Peers } from '../../../contract/contract.ts'
-import { Call } from '../process/call.ts'
+import { ActorCall } from '../process/call.ts'
 import { ENVELOPE, Envelope } from '../process/envelope.ts'
 import { Exit, type ExitReason } from '../process/exit-reason.ts'
 import type { ExitSignal } from '../process/notice.ts'
@@ -108,7 +108,7 @@ export class IsolatedProcess extends Process {
   #forward(envelope: Envelope): void {
     if (envelope.kind !== ENVELOPE.exit) {
       // Skip a call whose caller has given up while the thread started.
-      if (!(envelope instanceof Call && envelope.isSettled)) this.#actor?.deliver(envelope)
+      if (!(envelope instanceof ActorCall && envelope.isSettled)) this.#actor?.deliver(envelope)
       return
     }
     const signal = envelope.content as ExitSignal

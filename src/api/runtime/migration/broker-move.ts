@@ -8,7 +8,7 @@ import { lossesOfListeners, lossesOfQueue, sendQueue, usersOfQueue } from './bro
 import { BrokerTopic } from './broker-topic.ts'
 import { isEqual, totalOf } from './digest.ts'
 import type { Moved } from './engine-move.ts'
-import { Marks, noteOf } from './marks.ts'
+import { noteOf, SharedMigrationMark } from './marks.ts'
 import { OWN_NAME, type Plan } from './plan.ts'
 import { finalGroups } from './records.ts'
 import { type BrokerPorts, differs, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
@@ -66,21 +66,21 @@ export function subjectsOf({ queues, topics }: Chosen): MarkSubject[] {
 export class BrokerMove {
   readonly #ports: BrokerPorts
   readonly #chosen: Chosen
-  readonly #marks: Marks
+  readonly #marks: SharedMigrationMark
 
   static async read(ports: MigrationPorts, selection: Selection): Promise<BrokerMove> {
     const chosen = await choose(ports.source, selection, ports)
-    return new BrokerMove(ports, chosen, await Marks.read(ports.source, subjectsOf(chosen), ports))
+    return new BrokerMove(ports, chosen, await SharedMigrationMark.read(ports.source, subjectsOf(chosen), ports))
   }
 
-  constructor(ports: MigrationPorts, chosen: Chosen, marks: Marks) {
+  constructor(ports: MigrationPorts, chosen: Chosen, marks: SharedMigrationMark) {
     this.#ports = { ...ports, confirm: () => marks.confirm() }
     this.#chosen = chosen
     this.#marks = marks
   }
 
   /** The marks of the queues and topics in the source. */
-  get marks(): Marks {
+  get marks(): SharedMigrationMark {
     return this.#marks
   }
 
@@ -136,7 +136,7 @@ export class BrokerMove {
     const { target } = this.#ports
     if (this.hasMoved) {
       for (const subject of subjectsOf(this.#chosen))
-        await new Marks(this.#ports.source, [subject], this.#ports, this.#marks.all).repeat()
+        await new SharedMigrationMark(this.#ports.source, [subject], this.#ports, this.#marks.all).repeat()
       return { pauseMs: undefined, comparisons: [], ...this.#marks.note.sums }
     }
     await this.#marks.reopen()

@@ -11,7 +11,7 @@ import type { MovedItem } from '../../../contract/contract.ts'
 import { ChangedKeys } from './changed-keys.ts'
 import { type Comparison, isEqual } from './digest.ts'
 import { KeyCopy } from './key-copy.ts'
-import { Marks } from './marks.ts'
+import { SharedMigrationMark } from './marks.ts'
 import { amountsOf, refuseConversions } from './plan.ts'
 import { copyQueues } from './queue-copy.ts'
 import { batchesOf, differs, type Load, type MigrationPorts, migrationOf } from './side.ts'
@@ -38,24 +38,25 @@ export interface Moved {
 
 export class EngineMove {
   readonly #ports: MigrationPorts
-  readonly #source: Marks
-  readonly #target: Marks
+  readonly #source: SharedMigrationMark
+  readonly #target: SharedMigrationMark
 
   static async read(ports: MigrationPorts): Promise<EngineMove> {
-    const marksOf = (side: 'source' | 'target'): Promise<Marks> => Marks.read(ports[side], ['engine'], ports)
+    const marksOf = (side: 'source' | 'target'): Promise<SharedMigrationMark> =>
+      SharedMigrationMark.read(ports[side], ['engine'], ports)
     // With a newer mark of the target, an old 'moved' of the source would open the copies of a later migration.
     const target = await marksOf('target')
     return new EngineMove(ports, await marksOf('source'), target)
   }
 
-  constructor(ports: MigrationPorts, source: Marks, target: Marks) {
+  constructor(ports: MigrationPorts, source: SharedMigrationMark, target: SharedMigrationMark) {
     this.#ports = ports
     this.#source = source
     this.#target = target
   }
 
   /** The marks of the source. */
-  get marks(): Marks {
+  get marks(): SharedMigrationMark {
     return this.#source
   }
 
@@ -185,7 +186,7 @@ export class EngineMove {
     const isUnchecked = wasOpen || this.#target.note.isUnchecked
     // An interrupted run may have left the source frozen.
     await this.#source.reopen({ partner: this.#target.note.self })
-    if ((await Marks.read(target, ['engine'], this.#ports)).note.self === this.#source.note.self)
+    if ((await SharedMigrationMark.read(target, ['engine'], this.#ports)).note.self === this.#source.note.self)
       throw sameEngine(this.#ports)
     await this.#target.set('filling', {
       partner: this.#source.note.self,
@@ -292,7 +293,7 @@ export class EngineMove {
       const { state: found, other = '' } = this.#source.all.get(subject) ?? {}
       const state = found === 'moved' ? found : 'open'
       if (subject === 'engine' || (state === 'open' && !this.#target.all.has(subject))) continue
-      await new Marks(target, [subject], { ...this.#ports, call }, this.#target.all).set(state, { other })
+      await new SharedMigrationMark(target, [subject], { ...this.#ports, call }, this.#target.all).set(state, { other })
     }
     await this.#target.set('open')
   }

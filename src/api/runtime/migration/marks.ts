@@ -47,7 +47,7 @@ export function noteOf(mark: MigrationMark): Note {
 type Ports = Omit<MigrationPorts, 'source' | 'target'>
 
 /** The mark that some subjects of an engine share. */
-export class Marks {
+export class SharedMigrationMark {
   readonly #side: Side
   readonly #subjects: readonly MarkSubject[]
   readonly #ports: Ports
@@ -58,8 +58,8 @@ export class Marks {
   /** The marks of all subjects of the engine, as they were at first. */
   readonly all: ReadonlyMap<MarkSubject, MigrationMark>
 
-  static async read(side: Side, subjects: readonly MarkSubject[], ports: Ports): Promise<Marks> {
-    return new Marks(
+  static async read(side: Side, subjects: readonly MarkSubject[], ports: Ports): Promise<SharedMigrationMark> {
+    return new SharedMigrationMark(
       side,
       subjects,
       ports,
@@ -67,7 +67,7 @@ export class Marks {
     )
   }
 
-  constructor(side: Side, subjects: readonly MarkSubject[], ports: Ports, all: Marks['all']) {
+  constructor(side: Side, subjects: readonly MarkSubject[], ports: Ports, all: SharedMigrationMark['all']) {
     this.#side = side
     this.#subjects = subjects
     this.#ports = ports
@@ -107,7 +107,7 @@ export class Marks {
   }
 
   /** Rejects with `FENCED` if another run has taken over, or moves the whole engine. Resolves with the present marks. */
-  async confirm(): Promise<Marks['all']> {
+  async confirm(): Promise<SharedMigrationMark['all']> {
     const all = await migrationOf(this.#side).marks(this.#ports.call)
     const isOwn = (subject: MarkSubject): boolean => all.get(subject)?.step === this.#mark.step
     const isLeft = this.#subjects.includes('engine') || (all.get('engine')?.state ?? 'open') === 'open'
@@ -144,7 +144,7 @@ export class Marks {
 
   /** Reopens the data after a failure of this run, unless another run has taken over or the data has moved. */
   async retreat(): Promise<void> {
-    const present = await Marks.read(this.#side, this.#subjects, { ...this.#ports, call: this.#longCall })
+    const present = await SharedMigrationMark.read(this.#side, this.#subjects, { ...this.#ports, call: this.#longCall })
     if (present.note.run === this.#run && present.mark.state !== 'moved') await present.reopen()
   }
 

@@ -78,7 +78,7 @@ export class WorkflowHandle implements TroupeWorkflow {
 
   run(id: string): RunHandle {
     checkRunId(id)
-    return new Run(this, id)
+    return new WorkflowRunHandle(this, id)
   }
 
   newId(): string {
@@ -146,15 +146,15 @@ export class WorkflowHandle implements TroupeWorkflow {
       },
       callOf(options),
     )
-    return new Run(this, id)
+    return new WorkflowRunHandle(this, id)
   }
 }
 
 type Named = Pick<RunRequest<RequestKind, never, unknown>, 'kind' | 'name'> | string
 
-class Run implements RunHandle {
+class WorkflowRunHandle implements RunHandle {
   static {
-    publicCalls(Run.prototype, { handler: ['result', 'update', 'query'] })
+    publicCalls(WorkflowRunHandle.prototype, { handler: ['result', 'update', 'query'] })
   }
 
   readonly id: string
@@ -258,7 +258,7 @@ class Run implements RunHandle {
     checkInteger('count', count, 1)
     checkRunId(id)
     await fork(this.#commander, { origin: this.id, id, from, count, labels: checkedLabels(labels) }, callOf(options))
-    return new Run(this.#workflow, id)
+    return new WorkflowRunHandle(this.#workflow, id)
   }
 
   async #order(type: Order['type'], options: CallOptions): Promise<boolean> {

@@ -3,7 +3,7 @@
 import type { WallMillis } from '../../../base/time.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { copyOf, type Head, NONE } from './head.ts'
-import { History } from './history.ts'
+import { RunHistory } from './history.ts'
 import type { Letter } from './mail.ts'
 import { type HistoryRecord, identityOf, type NewRecord, recordOf, sizeOf } from './record.ts'
 
@@ -22,7 +22,7 @@ export class Draft {
   /** Undefined while the run does not exist. */
   head: Head | undefined
   /** The committed records, which `records` will follow. */
-  history: History
+  history: RunHistory
   records: HistoryRecord[] = []
   /** The next entries of the stream. */
   entries: readonly HistoryRecord[] = NONE
@@ -89,7 +89,7 @@ export class Draft {
   /** Begins a new history, which has no records yet. */
   begin(head: Head): void {
     this.head = head
-    this.history = new History()
+    this.history = new RunHistory()
     this.records = []
     this.#identities = undefined
   }

@@ -11,7 +11,7 @@ export const RUN_TICKET = 'run'
 export const CANCELS = 0
 export const KILLS = 1
 
-export class History {
+export class RunHistory {
   readonly records: HistoryRecord[] = []
   /** The `ask` of each ticket that is not released. */
   readonly tickets: Map<string, HistoryRecord> = new Map()

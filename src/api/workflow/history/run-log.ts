@@ -10,7 +10,7 @@ import { AGAIN_MS, isTransient } from '../../data/waiting.ts'
 import { isKeyConflict } from '../../message/settlement.ts'
 import { Draft } from './draft.ts'
 import type { Head } from './head.ts'
-import { History } from './history.ts'
+import { RunHistory } from './history.ts'
 import { NOT_STORED, type RunStore, type StoredHead } from './store.ts'
 
 /** The right of a log to write. */
@@ -57,7 +57,7 @@ export class RunLog {
   readonly workflow: string
   readonly id: string
   /** The same object as long as the run has the same history. */
-  history: History = new History()
+  history: RunHistory = new RunHistory()
   readonly #store: RunStore
   readonly #writer: Writer
   readonly #changed: () => void
@@ -207,7 +207,7 @@ export class RunLog {
     const { options, skipsDamage } = this.#writer
     const records = head === undefined ? [] : await this.#store.readRecords(this.id, head, options, skipsDamage)
     const isContinued = head?.nonce === this.head?.nonce && records.length >= this.history.records.length
-    if (!isContinued) this.history = new History()
+    if (!isContinued) this.history = new RunHistory()
     for (const record of records.slice(this.history.records.length)) this.history.add(record)
     if (head !== undefined) this.history.note(head.notes)
     this.#stored = stored

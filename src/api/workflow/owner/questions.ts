@@ -5,7 +5,7 @@ import type { End } from '../history/changes.ts'
 import { checkRoom, notFound, tooLate } from '../history/commands.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
-import type { History } from '../history/history.ts'
+import type { RunHistory } from '../history/history.ts'
 import type { SentSignal } from '../history/mail.ts'
 import { enter, needsBreak, type RunHost, settled, takeBreak } from '../run/host.ts'
 import { Replay } from '../run/replay.ts'
@@ -40,7 +40,12 @@ export function offerUpdate(host: RunHost, asked: Asked, draft: Draft, replay?: 
 }
 
 /** Returns the answer to a stored update; undefined while there is none. */
-export function answerTo({ store }: RunHost, { name, number }: Asked, head: Head, history?: History): End | undefined {
+export function answerTo(
+  { store }: RunHost,
+  { name, number }: Asked,
+  head: Head,
+  history?: RunHistory,
+): End | undefined {
   const answer = history?.find({ type: 'answer', subject: name, number })
   if (answer !== undefined) return answerOf(answer)
   return hasEnded(head) ? noAnswer(name, store.values) : undefined

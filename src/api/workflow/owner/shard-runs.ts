@@ -12,7 +12,7 @@ import type { Request } from '../../entity/run/request.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import { notFound } from '../history/commands.ts'
 import { type Head, hasEnded } from '../history/head.ts'
-import type { History } from '../history/history.ts'
+import type { RunHistory } from '../history/history.ts'
 import type { Command } from '../history/mail.ts'
 import type { RunLog, Writer } from '../history/run-log.ts'
 import { endOf, type RunStore } from '../history/store.ts'
@@ -30,7 +30,7 @@ export const AWAIT_END = 'result'
 const AGAIN_MS: Millis = 1000
 
 /** Ends a call that waits for a change of its run. Returns false if the call goes on waiting. */
-type Look = (head: Head, history?: History) => boolean
+type Look = (head: Head, history?: RunHistory) => boolean
 
 export interface ShardPorts {
   readonly runsOf: Home['runsOf']
@@ -248,7 +248,7 @@ export class ShardRuns implements Residents, Home {
   }
 }
 
-function answering(request: Request, answerOf: (head: Head, history?: History) => unknown): Look {
+function answering(request: Request, answerOf: (head: Head, history?: RunHistory) => unknown): Look {
   return (head, history) => {
     const answer = answerOf(head, history)
     if (answer !== undefined) request.resolve(answer)

@@ -8,7 +8,7 @@ import type { WorkflowDefinition, WorkflowLimit, WorkflowLimits } from '../defin
 import { ask, cancelIfLate, setAlarm, tidy, watchersOf } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
-import { type History, RUN_TICKET } from '../history/history.ts'
+import { RUN_TICKET, type RunHistory } from '../history/history.ts'
 import { type HistoryRecord, isMailed, type NewRecord, sizeOf } from '../history/record.ts'
 import { derived, type RunValues } from '../history/values.ts'
 import { answerRecord, noAnswer } from './requests.ts'
@@ -101,7 +101,7 @@ export function renew(draft: Draft, { input, signals, version }: Renewal, values
 }
 
 /** Returns the records with which a fresh history recognises the signals and updates that may come again. */
-function repeatable(history: History, now: WallMillis, values: RunValues): NewRecord[] {
+function repeatable(history: RunHistory, now: WallMillis, values: RunValues): NewRecord[] {
   const all = history.records.filter(({ type }) => type === 'signal' || type === 'seen' || type === 'update')
   // The messages of a run come one at a time, so only the last signal of another run can come again.
   const mailed = all.findLast(isMailed)

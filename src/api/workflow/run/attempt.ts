@@ -29,7 +29,7 @@ export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
   readonly parts: TransactionParts & { readonly engineClock: Clock }
 }
 
-export class Attempt {
+export class StepAttempt {
   readonly call: Call
   /** Wraps what the attempt has thrown. */
   failure: { readonly error: unknown } | undefined
@@ -304,10 +304,10 @@ export class Attempt {
 /** The methods are bound, because functions destructure their argument. */
 class Context implements UndoContext {
   readonly attempt: number
-  readonly #attempt: Attempt
+  readonly #attempt: StepAttempt
   readonly #transaction: Transaction
 
-  constructor(attempt: Attempt, transaction: Transaction) {
+  constructor(attempt: StepAttempt, transaction: Transaction) {
     this.attempt = attempt.number
     this.#attempt = attempt
     this.#transaction = transaction

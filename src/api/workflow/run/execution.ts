@@ -10,14 +10,14 @@ import { RECOVERIES_LIMIT, STEPS_LIMIT, WARNING_SHARE } from '../definition/limi
 import { ask, cancelIfLate, type End, finish, release, releaseSteps, setAlarm, unreadOf } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
-import { type History, RUN_TICKET } from '../history/history.ts'
+import { RUN_TICKET, type RunHistory } from '../history/history.ts'
 import { relabelled } from '../history/labels.ts'
 import { DELAYED_MS } from '../history/mail.ts'
 import { callTitle, type HistoryRecord, isInert, type NewRecord, sizeOf } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { NextInput } from './access.ts'
 import { activate, gatesOf, hasLimits, renew, timeoutOf } from './activation.ts'
-import { Attempt, type AttemptPorts } from './attempt.ts'
+import { type AttemptPorts, StepAttempt } from './attempt.ts'
 import type { Call, Work } from './call.ts'
 import { checkedInput } from './checked.ts'
 import { Children, givenUp } from './children.ts'
@@ -62,14 +62,14 @@ interface ExecutionPorts {
 export class Execution {
   /** Whether the code does not run any more, because the run has ended, moved or is paused. */
   isOver = false
-  readonly history: History
+  readonly history: RunHistory
   readonly #host: RunHost
   readonly #log: RunLog
   readonly #head: Head
   readonly replay: Replay
   readonly #ports: AttemptPorts
   #served: Children | undefined
-  readonly #attempts = new Map<Call, Attempt>()
+  readonly #attempts = new Map<Call, StepAttempt>()
   readonly #rung: ExecutionPorts['rung']
   readonly #done: () => void
   readonly #halted: ExecutionPorts['halted']
@@ -294,7 +294,7 @@ export class Execution {
 
   async #attempt(call: Call, work: Work): Promise<void> {
     const { id } = this.#log
-    const attempt = new Attempt(this.#ports, call, work)
+    const attempt = new StepAttempt(this.#ports, call, work)
     call.isBusy = true
     call.mayHaveBegun = true
     this.#attempts.set(call, attempt)

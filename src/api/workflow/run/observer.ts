@@ -8,7 +8,7 @@ import { decodeFailure } from '../../message/failure-record.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { RunStore } from '../history/store.ts'
-import type { Attempt } from './attempt.ts'
+import type { StepAttempt } from './attempt.ts'
 
 /** A deploy may pause all runs at once. So each kind of warning comes once in this time, and lists show the others. */
 const QUIET_MS: Millis = 10_000
@@ -32,7 +32,7 @@ export class RunObserver {
   }
 
   /** Runs an attempt, and resolves as it does. */
-  async attempt(id: string, head: Head, attempt: Attempt): Promise<boolean> {
+  async attempt(id: string, head: Head, attempt: StepAttempt): Promise<boolean> {
     const { clock, tracer, handlers } = this.#parts
     const { kind, name } = attempt.call
     const began = clock.now()

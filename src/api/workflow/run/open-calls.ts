@@ -2,7 +2,7 @@
 
 import { Heap } from '../../../base/collection/heap.ts'
 import type { WallMillis } from '../../../base/time.ts'
-import type { History } from '../history/history.ts'
+import type { RunHistory } from '../history/history.ts'
 import { DELAYED_MS } from '../history/mail.ts'
 import { type CallKind, type NewRecord, parseCall } from '../history/record.ts'
 import type { Releases } from './awaitable.ts'
@@ -29,7 +29,7 @@ export class OpenCalls implements Caller {
   /** The waits that have lost a race. They are open again if the code awaits them again. */
   readonly #losers = new Map<string, Call>()
   readonly #counts = new Map<string, number>()
-  readonly #history: History
+  readonly #history: RunHistory
   #held: HeldSignals | undefined
   #releases: Releases | undefined
   /** The open waits that have no place in `#deadlines` yet, and those whose deadlines the history lacks. */
@@ -37,7 +37,7 @@ export class OpenCalls implements Caller {
   readonly #unstored = new Set<Call>()
   readonly #deadlines = new Heap<Call>()
 
-  constructor(history: History) {
+  constructor(history: RunHistory) {
     this.#history = history
   }
 

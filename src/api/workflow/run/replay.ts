@@ -13,7 +13,7 @@ import { OPEN_CALLS_LIMIT } from '../definition/limits.ts'
 import type { ErrorClass, WorkflowDefinition } from '../definition/workflow.ts'
 import { type Child, cancelledError, type End } from '../history/changes.ts'
 import type { Head } from '../history/head.ts'
-import { type History, isCounted, RUN_TICKET } from '../history/history.ts'
+import { isCounted, RUN_TICKET, type RunHistory } from '../history/history.ts'
 import {
   type CallKind,
   callKey,
@@ -42,7 +42,7 @@ export interface ReplayPorts {
   readonly values: RunValues
   readonly id: string
   readonly head: Pick<Head, 'version' | 'seed' | 'nonce'>
-  readonly history: History
+  readonly history: RunHistory
   /** Resolves when all promises that can settle by themselves have done so. */
   readonly settled: () => Promise<void>
   /** Calls the code in an async context of its own. */

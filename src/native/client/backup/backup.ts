@@ -15,7 +15,7 @@ import { DRAIN_MS, INTENT_COMMAND } from '../../format/command/intent.ts'
 import { readRecord } from '../../format/command/interval.ts'
 import { NO_EXPIRY } from '../../format/command/key.ts'
 import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
-import { type NamedMark, readMarks } from '../../format/command/mark.ts'
+import { type NamedMapMark, readMarks } from '../../format/command/map-mark.ts'
 import { COPY_ANSWER, type CopyRequest, MOST_LOST_NAMES, writeCopyRequest } from '../../format/wire/copy.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { encodeValue, idempotentVerb, requestVerb } from '../route/body.ts'
@@ -268,7 +268,7 @@ function areComplete(ranges: readonly CopiedRange[]): boolean {
 }
 
 /** Returns the latest mark of each map, unless it is open. A shard that has handed a map over keeps an earlier mark. */
-function barsIn(answers: readonly CopyAnswer[]): readonly NamedMark[] {
+function barsIn(answers: readonly CopyAnswer[]): readonly NamedMapMark[] {
   const all = answers.flatMap(({ part }) => readMarks(new ByteReader(part), part.length))
   const latest = new Map(all.sort(([, one], [, other]) => one.step - other.step))
   return [...latest].filter(([, { state }]) => state !== 'open')

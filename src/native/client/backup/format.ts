@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { crc32 } from '../../../base/binary/crc.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { KeyInterval } from '../../../base/key/key-interval.ts'
-import type { NamedMark } from '../../format/command/mark.ts'
+import type { NamedMapMark } from '../../format/command/map-mark.ts'
 
 export const TITLE: Uint8Array = new TextEncoder().encode('TROUPE BACKUP\n')
 /** The present format. Raise it when blocks change. */
@@ -31,7 +31,7 @@ export interface BackupHeader {
   /** The shards with intervals of keys, whose content is in the blocks of entries. Absent before format 3. */
   readonly ranges?: readonly CopiedRange[]
   /** The marks by which conversions bar maps of range shards. Absent if there are none. */
-  readonly marks?: readonly NamedMark[]
+  readonly marks?: readonly NamedMapMark[]
 }
 
 /** A range shard, and the intervals that it owned when it was copied. */

@@ -6,7 +6,7 @@ import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { COMMAND, type CommandReply, decodeCommandReply } from '../../format/command/command.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
-import { MARK_COMMAND, writeMark } from '../../format/command/mark.ts'
+import { MARK_COMMAND, writeMark } from '../../format/command/map-mark.ts'
 import {
   encodeRestore,
   NO_TURN,

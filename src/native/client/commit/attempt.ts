@@ -37,7 +37,7 @@ export interface Prepared extends Ticket, Pick<Arrival, 'date'> {
   readonly answeredAt: Millis
 }
 
-export class Attempt {
+export class CommitAttempt {
   readonly id: number
   /** Whether the cluster has level 5, and so knows turns. */
   readonly isStrict: boolean
@@ -123,13 +123,13 @@ export class Attempt {
 export async function inAttempts<Result>(
   router: Router,
   plan: Plan,
-  run: (attempt: Attempt) => Promise<Result>,
+  run: (attempt: CommitAttempt) => Promise<Result>,
 ): Promise<Result> {
   if (router.sessions.level < LOSSLESS_LEVEL) throw skew()
   const { deadline } = plan
   let backoff: Backoff | undefined
   for (let isFirst = true; ; isFirst = false) {
-    const attempt = new Attempt(router, isFirst ? plan : { ...plan, waits: true, turn: undefined })
+    const attempt = new CommitAttempt(router, isFirst ? plan : { ...plan, waits: true, turn: undefined })
     try {
       return await run(attempt)
     } catch (error) {

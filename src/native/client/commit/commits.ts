@@ -11,7 +11,7 @@ import type { Part } from '../../format/command/transaction.ts'
 import { RangedMaps } from '../map/ranged.ts'
 import { fenceOf } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import { type Attempt, inAttempts } from './attempt.ts'
+import { type CommitAttempt, inAttempts } from './attempt.ts'
 import { guardOf } from './guarded.ts'
 import { keyHold, nameOfOrder, orderHold } from './holds.ts'
 import { HomeGroups } from './home-groups.ts'
@@ -95,7 +95,7 @@ export class Commits {
     const deadline = new Deadline(router, options)
     const ready = this.whenReady(foreign, options)
     if (ready !== undefined) await ready
-    const run = async (attempt: Attempt): Promise<Result> => {
+    const run = async (attempt: CommitAttempt): Promise<Result> => {
       const { identity } = router
       if (attempt.needsTurn) await attempt.takeTurn(this.ranks, () => this.#holdsOf(commit))
       const parts = this.#intentsOf(commit, attempt)
@@ -130,7 +130,7 @@ export class Commits {
   }
 
   /** Returns the parts of the intents. The home needs one only to wait in line, or to tell its time for a shared `ttl`. */
-  #intentsOf(commit: Commit, attempt: Attempt): Map<number, Part[]> {
+  #intentsOf(commit: Commit, attempt: CommitAttempt): Map<number, Part[]> {
     const { home, own, foreign, ranges, messages } = commit
     const parts = partsByShard(this.#router, foreign, keyPart)
     const sharesTime =

@@ -7,7 +7,7 @@ import { historyOf, nameOf, readName, type StoredBackup } from './history.ts'
 import { type BackupPorts, type Failure, failureOf } from './ports.ts'
 import type { LastBackup, SharedRecord } from './record.ts'
 
-export class Attempt {
+export class BackupAttempt {
   readonly #ports: BackupPorts
   readonly #record: SharedRecord
   /** Names the keys and messages that this backup lacks, because a disk has damaged them. */

@@ -6,10 +6,10 @@ import type { Millis } from '../../../base/time.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
-import { Attempt } from './attempt.ts'
+import { BackupAttempt } from './attempt.ts'
 import { type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
 import { SharedRecord } from './record.ts'
-import { Timetable } from './timetable.ts'
+import { BackupSchedule } from './schedule.ts'
 
 export interface BackupPlan {
   readonly everyMs: Millis
@@ -24,7 +24,7 @@ export class BackupKeeper {
   readonly #ports: BackupPorts
   readonly #plan: BackupPlan
   readonly #record: SharedRecord
-  readonly #timetable: Timetable
+  readonly #schedule: BackupSchedule
   /** A failure that the record does not have, because the cluster takes no writes. */
   #ownFailure: Failure | undefined
   /** After its failure, a node lets the others try first, because the fault may be its own. */
@@ -34,7 +34,7 @@ export class BackupKeeper {
     this.#ports = ports
     this.#plan = plan
     this.#record = new SharedRecord(ports.driver)
-    this.#timetable = new Timetable(ports.clock, plan.everyMs, ports.archive.target)
+    this.#schedule = new BackupSchedule(ports.clock, plan.everyMs, ports.archive.target)
   }
 
   /** Resolves when the signal has aborted. */
@@ -44,7 +44,7 @@ export class BackupKeeper {
       // A cluster that answers no reads has findings of its own.
       const isDue = await this.#look().catch(() => false)
       if (isDue && clock.now() >= this.#restsUntil) await this.#tryToWork()
-      await pauseUnlessAborted(this.#ports, Math.min(IDLE_POLL_MS, this.#timetable.leftMs || DUE_POLL_MS), signal)
+      await pauseUnlessAborted(this.#ports, Math.min(IDLE_POLL_MS, this.#schedule.leftMs || DUE_POLL_MS), signal)
     }
   }
 
@@ -52,14 +52,14 @@ export class BackupKeeper {
   async #look(): Promise<boolean> {
     await this.#record.read({ signal: this.#ports.signal })
     this.#publish()
-    return this.#timetable.leftMs === 0
+    return this.#schedule.leftMs === 0
   }
 
   #publish(): void {
     const { value } = this.#record
-    this.#timetable.note(value)
-    if (this.#timetable.leftMs > 0) this.#ownFailure = undefined
-    const last = value.last && { name: value.last.name, bytes: value.last.bytes, ageMs: this.#timetable.ageMs }
+    this.#schedule.note(value)
+    if (this.#schedule.leftMs > 0) this.#ownFailure = undefined
+    const last = value.last && { name: value.last.name, bytes: value.last.bytes, ageMs: this.#schedule.ageMs }
     this.#ports.publish({ isRestoring: false, ...defined({ last, failure: this.#ownFailure ?? value.failure }) })
   }
 
@@ -88,14 +88,14 @@ export class BackupKeeper {
   async #work(signal: AbortSignal): Promise<void> {
     const record = this.#record
     try {
-      await new Attempt({ ...this.#ports, signal }, record).run(this.#plan.keep)
+      await new BackupAttempt({ ...this.#ports, signal }, record).run(this.#plan.keep)
       this.#publish()
     } catch (error) {
       if (this.#ports.signal.aborted) return record.change({ worker: undefined })
       if (isTroupeError(error, 'CONFLICT')) throw error
       await record.change({ worker: undefined, failure: this.#report(error), failures: record.value.failures + 1 })
       this.#publish()
-      this.#restsUntil = this.#ports.clock.now() + this.#timetable.leftMs + 2 * DUE_POLL_MS
+      this.#restsUntil = this.#ports.clock.now() + this.#schedule.leftMs + 2 * DUE_POLL_MS
     }
   }
 

@@ -55,7 +55,7 @@ const LET_GO = commandVerb(LEASE_COMMAND.letGo)
 const LEASED_SET = orderedVerb(TRANSACTION)
 const LEAST_TTL_MS: Millis = 1000
 /** Pause before a place in a lock's queue is asked for again, after an outage or overload. */
-const AGAIN_MS: Millis = 200
+const RETRY_DELAY_MS: Millis = 200
 /** The errors after which a waiting client may have lost its place in the lock's queue. */
 const PLACE_LOST = ['LEASE_LOST', 'FENCED', 'OUTCOME_UNKNOWN'] as const
 /** Errors after which a waiting client joins the lock's queue again. */
@@ -98,10 +98,10 @@ export class NativeLeases implements LeaseFacet {
       } catch (error) {
         // The failed attempt has released whatever it had acquired, so an abort needs no more.
         options.signal?.throwIfAborted()
-        const isLate = clock.now() + AGAIN_MS >= deadline
+        const isLate = clock.now() + RETRY_DELAY_MS >= deadline
         if (isLate && isTroupeError(error, ...PLACE_LOST)) throw timeoutOf(name)
         if (isLate || !isTroupeError(error, ...TRANSIENT)) throw error
-        await pause(this.#router, AGAIN_MS)
+        await pause(this.#router, RETRY_DELAY_MS)
       }
     }
   }

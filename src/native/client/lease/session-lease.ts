@@ -23,7 +23,7 @@ const REVOKE: Verb<Done> = { ...commandVerb(LEASE_COMMAND.revoke), isWrite: fals
  */
 const MARGIN = 1 / 16
 /** Pause before a lease is revoked again after a failure. */
-const AGAIN_MS: Millis = 1000
+const RETRY_DELAY_MS: Millis = 1000
 
 /**
  * Keeps a lease of this process alive. The owner trusts the lease by its own clock, from the moment when it sent the
@@ -169,7 +169,7 @@ export class SessionLease implements Subscriber {
     const again = (): void => {
       const left = end - clock.now()
       if (left <= 0 || this.#isGone || this.#router.isClosed) return
-      this.#revoke({ timeout: left }).catch(() => void scheduler.at(clock.now() + AGAIN_MS, again))
+      this.#revoke({ timeout: left }).catch(() => void scheduler.at(clock.now() + RETRY_DELAY_MS, again))
     }
     again()
   }

@@ -7,18 +7,18 @@ import { decodeChangedKeys, writeChangedKeysQuery } from '../../format/command/c
 import { ASK } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
 
-/** A position is the revision, a space, and the tenure. */
+/** A position is the revision, a space, and the epoch. */
 export async function askChangedKeys(
   router: Router,
   map: string,
   shard: number,
   options: ChangedKeysOptions,
 ): Promise<ChangedKeys> {
-  const [known, knownTenure = ''] = (options.since ?? '0').split(' ')
-  const query = { map, tenure: knownTenure, revision: Number(known), wait: options.wait }
+  const [known, knownEpoch = ''] = (options.since ?? '0').split(' ')
+  const query = { map, epoch: knownEpoch, revision: Number(known), wait: options.wait }
   const answer = await router.ask(ASK, shard, options, (writer) => writeChangedKeysQuery(writer, query))
-  const { tenure, revision, keys } = decodeChangedKeys(answer)
+  const { epoch, revision, keys } = decodeChangedKeys(answer)
   const start = isHashRanged(map) ? SLOT_BYTES : 0
   const changes = keys && Array.from(keys, ([key, newest]) => ({ key: key.slice(start), revision: BigInt(newest) }))
-  return { changes, position: `${revision} ${tenure}` }
+  return { changes, position: `${revision} ${epoch}` }
 }

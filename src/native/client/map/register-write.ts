@@ -14,7 +14,7 @@ import {
   writeRegisterCall,
 } from '../../format/wire/register.ts'
 import { type LazyRequest, SendAgain } from '../route/operation.ts'
-import type { Sessions } from '../route/sessions.ts'
+import type { ClientSessions } from '../route/sessions.ts'
 
 /** For how many rounds a write may be under way. A late write is sent again with twice as many. */
 const FIRST_ROUNDS = 1024
@@ -34,13 +34,13 @@ export function waitWithin(leftMs: Millis): Millis {
 /** The rounds that a program knows. They stand for all registers, so the program keeps nothing for a key. */
 export class KnownRounds {
   readonly clock: Clock
-  readonly #sessions: Pick<Sessions, 'level'>
+  readonly #sessions: Pick<ClientSessions, 'level'>
   /** The highest round in any answer. */
   #seen = 0
   /** The last round in which a write with an unknown outcome may happen. */
   #doubted = 0
 
-  constructor(clock: Clock, sessions: Pick<Sessions, 'level'>) {
+  constructor(clock: Clock, sessions: Pick<ClientSessions, 'level'>) {
     this.clock = clock
     this.#sessions = sessions
   }

@@ -19,7 +19,7 @@ import type {
 import { headerOf } from '../../../contract/convention/flow.ts'
 import { COMMAND, decodeCommandReply, STATUS } from '../../format/command/command.ts'
 import { placeOfLock } from '../../format/command/lease.ts'
-import { BARRED } from '../../format/command/mark.ts'
+import { BARRED } from '../../format/command/map-mark.ts'
 import { LOAD_PART, MIGRATION_COMMAND } from '../../format/command/migration.ts'
 import {
   decodeSettingsAnswer,

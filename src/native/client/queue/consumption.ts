@@ -22,7 +22,7 @@ import { OPERATION } from '../../format/wire/request.ts'
 import type { Router } from '../route/router.ts'
 import { feedOf } from '../stream/feed.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
-import { Allowance, type CreditHolder } from './allowance.ts'
+import { type CreditHolder, CreditPool } from './credit-pool.ts'
 import { DeliveredMessage, type Holder, type LeaseEnd } from './delivered.ts'
 import type { EffectParts } from './effects.ts'
 import type { LargePayloads } from './large.ts'
@@ -59,7 +59,7 @@ const BUSY_PART = 4
  *
  * The client assumes that the shards of one leader share their credit. They do not if the client has guessed the wrong
  * leader, or if their streams reach it through different nodes. So a shard that still asks for credit after a moment
- * gets the idle credit of the other shards in its allowance.
+ * gets the idle credit of the other shards in its pool.
  */
 export class Consumption implements FeedSource<Delivered> {
   readonly feed: Feed<Delivered>
@@ -70,9 +70,9 @@ export class Consumption implements FeedSource<Delivered> {
   readonly id: number
   #shards: ShardConsumer[] = []
   /** The credit that each node has, with the shards that the node leads. */
-  readonly #allowances = new Map<string, Allowance>()
-  /** The allowances of nodes that need more credit, with the shard that has said so. */
-  readonly #needing = new Map<Allowance, ShardConsumer>()
+  readonly #pools = new Map<string, CreditPool>()
+  /** The pools of nodes that need more credit, with the shard that has said so. */
+  readonly #needing = new Map<CreditPool, ShardConsumer>()
   /** The shards whose request for credit is not answered. Their nodes do not repeat it. */
   readonly #asking = new Set<ShardConsumer>()
   /** Credit that no node has at present. */
@@ -83,8 +83,8 @@ export class Consumption implements FeedSource<Delivered> {
   #most = 0
   /** How many messages were settled at a node while one with a lower priority needed credit. */
   #overtaken = 0
-  /** The allowance that gets the next credit in spite of its priority, so that it does not starve. */
-  #favoured: Allowance | undefined
+  /** The pool that gets the next credit in spite of its priority, so that it does not starve. */
+  #favoured: CreditPool | undefined
   /** Whether credit is distributed again at the end of the turn of the event loop. */
   #isSharing = false
   /** Runs while a node has not confirmed a grant of credit, or asks for credit although it seems to have some. */
@@ -166,36 +166,36 @@ export class Consumption implements FeedSource<Delivered> {
   }
 
   /** Returns the credit at the node that a stream of this shard will probably use. */
-  allowanceOf(shard: number): Allowance {
+  poolOf(shard: number): CreditPool {
     const node = this.#parts.router.leaderOf(shard)
-    const known = this.#allowances.get(node)
+    const known = this.#pools.get(node)
     if (known !== undefined) return known
-    const allowance = new Allowance(this.#parts.router.clock.now())
-    this.#allowances.set(node, allowance)
-    return allowance
+    const pool = new CreditPool(this.#parts.router.clock.now())
+    this.#pools.set(node, pool)
+    return pool
   }
 
   /** Notes that the shard's node has more messages than credit. */
   needsCredit(shard: ShardConsumer, priority: number): void {
-    shard.allowance.priority = priority
+    shard.pool.priority = priority
     this.#asking.add(shard)
-    this.#needing.set(shard.allowance, shard)
+    this.#needing.set(shard.pool, shard)
     this.#share()
   }
 
   /** Notes that the shard's node has more credit than messages, so that other nodes can have some of it. */
   hasSpareCredit(shard: ShardConsumer): void {
-    const { allowance } = shard
-    allowance.priority = 0
-    if (!this.#answered(shard) || this.#needing.size === 0 || allowance.idle <= 0) return
-    this.#spare += allowance.giveIdle('half')
+    const { pool } = shard
+    pool.priority = 0
+    if (!this.#answered(shard) || this.#needing.size === 0 || pool.idle <= 0) return
+    this.#spare += pool.giveIdle('half')
     this.#share()
   }
 
   /** Notes that messages have arrived, and so how many are unsettled at once. */
   used(): void {
     let inUse = 0
-    for (const { unsettled } of this.#allowances.values()) inUse += unsettled
+    for (const { unsettled } of this.#pools.values()) inUse += unsettled
     this.#most = Math.max(this.#most, inUse)
   }
 
@@ -208,43 +208,43 @@ export class Consumption implements FeedSource<Delivered> {
    * Lets a node promise credit to another one that needs more and has less: half of the difference. A node that has
    * just got credit itself keeps it for a while. Between nodes with different priorities, only these count.
    */
-  settling({ allowance }: ShardConsumer): void {
-    if (this.#needing.size === 0 || allowance.credit === 0) return
-    if (allowance.priority > 0) this.#favourBelow(allowance)
-    const least = this.#leastCredit(allowance)
+  settling({ pool }: ShardConsumer): void {
+    if (this.#needing.size === 0 || pool.credit === 0) return
+    if (pool.priority > 0) this.#favourBelow(pool)
+    const least = this.#leastCredit(pool)
     if (least === undefined) return
-    const isBefore = least.priority > allowance.priority || (least === this.#favoured && this.#owed === 0)
-    if (isBefore) this.#owed += allowance.owe(1)
-    if (isBefore || least.priority < allowance.priority) return
-    const excess = allowance.credit - least.credit
+    const isBefore = least.priority > pool.priority || (least === this.#favoured && this.#owed === 0)
+    if (isBefore) this.#owed += pool.owe(1)
+    if (isBefore || least.priority < pool.priority) return
+    const excess = pool.credit - least.credit
     if (excess < (least.credit === 0 ? 1 : 2)) return
-    if (allowance.grantedAt + TURN_MS > this.#parts.router.clock.now()) return
-    this.#owed += allowance.owe(Math.ceil(excess / 2))
+    if (pool.grantedAt + TURN_MS > this.#parts.router.clock.now()) return
+    this.#owed += pool.owe(Math.ceil(excess / 2))
   }
 
-  /** Now and then, favours the allowance that has waited longest with a lower priority. */
-  #favourBelow({ priority }: Allowance): void {
+  /** Now and then, favours the pool that has waited longest with a lower priority. */
+  #favourBelow({ priority }: CreditPool): void {
     const lower = [...this.#needing.keys()].find((other) => other.priority < priority)
     if (lower !== undefined && ++this.#overtaken % SHARE_OF_LOWEST === 0) this.#favoured = lower
   }
 
-  settled({ allowance }: ShardConsumer): void {
-    if (allowance.pay()) {
+  settled({ pool }: ShardConsumer): void {
+    if (pool.pay()) {
       this.#owed--
       this.#spare++
     }
     if (this.#needing.size === 0) return
     if (this.#spare === 0) {
       // Move no credit away from a node that needs credit itself.
-      if (this.#needing.has(allowance)) this.#askAgain()
+      if (this.#needing.has(pool)) this.#askAgain()
       else this.#shareSoon()
     } else if (this.#owed === 0 || this.#spare >= WORTH_MOVING || this.#leastCredit()?.credit === 0) this.#shareSoon()
   }
 
   /** Removes messages that the consumer of this shard no longer has. */
   lost(shard: ShardConsumer, messages: ReadonlySet<DeliveredMessage>): void {
-    if (this.#answered(shard)) shard.allowance.priority = 0
-    this.#collect(shard.allowance)
+    if (this.#answered(shard)) shard.pool.priority = 0
+    this.#collect(shard.pool)
     this.feed.drop((message) => messages.has(message as DeliveredMessage))
     for (const message of messages) {
       this.forget(message)
@@ -254,14 +254,14 @@ export class Consumption implements FeedSource<Delivered> {
   }
 
   /** Notes that a stream and its unsettled messages have left this node for another one. */
-  left(allowance: Allowance): void {
-    this.#collect(allowance)
+  left(pool: CreditPool): void {
+    this.#collect(pool)
     this.served()
   }
 
   /** Takes promised credit at once if the node has no unsettled message that could free it. */
-  #collect(allowance: Allowance): void {
-    for (; allowance.hasOverpromised && allowance.pay(); this.#owed--) this.#spare++
+  #collect(pool: CreditPool): void {
+    for (; pool.hasOverpromised && pool.pay(); this.#owed--) this.#spare++
   }
 
   readonly #drain = (): void => {
@@ -297,13 +297,13 @@ export class Consumption implements FeedSource<Delivered> {
       if (shard !== undefined) this.#answered(shard)
       shard?.grant(found)
     }
-    for (const shard of this.#asking) if (shard.allowance.hasIdleBeside(shard)) this.#askAgain()
+    for (const shard of this.#asking) if (shard.pool.hasIdleBeside(shard)) this.#askAgain()
   }
 
-  /** Moves idle credit within each allowance to the shard that asks for credit. */
+  /** Moves idle credit within each pool to the shard that asks for credit. */
   #shareWithin(): void {
     for (const shard of Array.from(this.#asking)) {
-      const found = this.#isDraining ? 0 : shard.allowance.giveIdle('all', shard)
+      const found = this.#isDraining ? 0 : shard.pool.giveIdle('all', shard)
       if (found === 0) continue
       this.#answered(shard)
       shard.grant(found)
@@ -311,16 +311,15 @@ export class Consumption implements FeedSource<Delivered> {
   }
 
   /**
-   * Returns the allowance that needs credit most: the one with the highest priority, then with the least credit, and
+   * Returns the pool that needs credit most: the one with the highest priority, then with the least credit, and
    * among equals the one that waits longest.
    */
-  #leastCredit(except?: Allowance): Allowance | undefined {
-    let least: Allowance | undefined
-    for (const allowance of this.#needing.keys()) {
-      if (allowance === except) continue
-      if (allowance === this.#favoured) return allowance
-      if (least === undefined || (allowance.priority - least.priority || least.credit - allowance.credit) > 0)
-        least = allowance
+  #leastCredit(except?: CreditPool): CreditPool | undefined {
+    let least: CreditPool | undefined
+    for (const pool of this.#needing.keys()) {
+      if (pool === except) continue
+      if (pool === this.#favoured) return pool
+      if (least === undefined || (pool.priority - least.priority || least.credit - pool.credit) > 0) least = pool
     }
     return least
   }
@@ -336,18 +335,18 @@ export class Consumption implements FeedSource<Delivered> {
   }
 
   /**
-   * Removes a shard's request for credit. Returns true if that was the last request of its allowance.
+   * Removes a shard's request for credit. Returns true if that was the last request of its pool.
    */
   #answered(shard: ShardConsumer): boolean {
-    const { allowance } = shard
+    const { pool } = shard
     if (!this.#asking.delete(shard)) return false
-    this.#needing.delete(allowance)
-    for (const other of this.#asking) if (other.allowance === allowance) this.#needing.set(allowance, other)
-    return !this.#needing.has(allowance)
+    this.#needing.delete(pool)
+    for (const other of this.#asking) if (other.pool === pool) this.#needing.set(pool, other)
+    return !this.#needing.has(pool)
   }
 
-  /** Takes the share of an allowance. Those with a lower priority get none. */
-  #takeSpare(taker: Allowance): number {
+  /** Takes the share of a pool. Those with a lower priority get none. */
+  #takeSpare(taker: CreditPool): number {
     let takers = 0
     for (const { priority } of this.#needing.keys()) if (priority >= taker.priority) takers++
     const share = Math.ceil(this.#spare / takers)
@@ -360,11 +359,11 @@ export class Consumption implements FeedSource<Delivered> {
     const since = this.#parts.router.clock.now() - ON_ITS_WAY_MS
     let found = 0
     let credit = 0
-    for (const allowance of this.#allowances.values()) credit += allowance.credit
+    for (const pool of this.#pools.values()) credit += pool.credit
     const part = this.#most * BUSY_PART >= credit ? 'all' : 'half'
-    for (const allowance of this.#allowances.values()) {
-      if (this.#needing.has(allowance)) continue
-      if (allowance.granting === 0 || allowance.grantedAt <= since) found += allowance.giveIdle(part)
+    for (const pool of this.#pools.values()) {
+      if (this.#needing.has(pool)) continue
+      if (pool.granting === 0 || pool.grantedAt <= since) found += pool.giveIdle(part)
       else this.#askAgain()
     }
     if (found > 0) this.#most = 0
@@ -422,7 +421,7 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
   /** The number of grants of credit that the node has not confirmed. */
   #granting = 0
   credit: number
-  allowance: Allowance
+  pool: CreditPool
   /** Whether the leader checks claims and wants to know which handlers begin. */
   #isHeard = false
   #isEnded = false
@@ -448,8 +447,8 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
     this.#consumption = consumption
     const at = { operation: OPERATION.consume, shard: place.shard }
     this.#stream = new ShardStream(at, parts.router, this)
-    this.allowance = consumption.allowanceOf(place.shard)
-    this.allowance.join(this)
+    this.pool = consumption.poolOf(place.shard)
+    this.pool.join(this)
   }
 
   get unsettled(): number {
@@ -462,7 +461,7 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
 
   grant(credit: number): void {
     this.credit += credit
-    this.allowance.credit += credit
+    this.pool.credit += credit
     if (this.#stream.credit(credit) && credit > 0) this.#expect(1)
   }
 
@@ -527,7 +526,7 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
       }
       const message = new DeliveredMessage(this, readDelivery(reader))
       message.held = this.#messages.add(message)
-      this.allowance.unsettled++
+      this.pool.unsettled++
       this.#consumption.delivered(message, now)
     }
     this.#consumption.used()
@@ -586,7 +585,7 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
   settled(message: DeliveredMessage): void {
     this.#consumption.forget(message)
     this.startReports.notes?.forget(message)
-    if (this.#messages.remove(message.held)) this.allowance.unsettled--
+    if (this.#messages.remove(message.held)) this.pool.unsettled--
     this.#consumption.settled(this)
   }
 
@@ -596,16 +595,16 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
 
   /** Moves the credit to the node that the stream will use. */
   #follow(): void {
-    const former = this.allowance
+    const former = this.pool
     former.leave(this)
-    this.allowance = this.#consumption.allowanceOf(this.shard)
-    this.allowance.join(this)
-    if (this.allowance !== former) this.#consumption.left(former)
+    this.pool = this.#consumption.poolOf(this.shard)
+    this.pool.join(this)
+    if (this.pool !== former) this.#consumption.left(former)
   }
 
   #expect(grants: number): void {
     this.#granting += grants
-    this.allowance.granting += grants
+    this.pool.granting += grants
   }
 
   #lose(isMeant: (message: DeliveredMessage) => boolean): void {
@@ -615,7 +614,7 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
       this.#messages.remove(message.held)
       this.startReports.notes?.forget(message)
     }
-    this.allowance.unsettled -= lost.size
+    this.pool.unsettled -= lost.size
     this.#consumption.lost(this, lost)
   }
 }

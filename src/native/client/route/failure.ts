@@ -7,7 +7,7 @@ import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome
 import { closed } from '../../../contract/errors.ts'
 import type { Status } from '../../format/command/command.ts'
 import { FORGOTTEN } from '../../format/command/lease.ts'
-import { BARRED } from '../../format/command/mark.ts'
+import { BARRED } from '../../format/command/map-mark.ts'
 import { MIGRATING, MIGRATION_PAUSE } from '../../format/command/migration.ts'
 import { Busy, Migrating, Moved, type Operation, RANGES_READY, SendAgain } from './operation.ts'
 

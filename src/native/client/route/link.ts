@@ -46,7 +46,7 @@ const BUNDLES_FRAME_BYTES = 2 * FRAME_BYTES
 /** The part of the recent concurrency that is left after a frame of replies. */
 const CONCURRENCY_DECAY = 7 / 8
 /** Pause before a frame is offered again that the channel had no room for. */
-const OFFER_AGAIN_MS: Millis = 5
+const OFFER_RETRY_MS: Millis = 5
 /** How often a link is checked while an answer is awaited. */
 const CHECK_MS: Millis = 500
 /** If only streams are open, which may be quiet, a node is pinged after this many checks without a frame. */
@@ -344,7 +344,7 @@ export class Link implements Carrier {
 
   #offerAgain(): void {
     const { clock, scheduler } = this.#ports
-    this.#offer ??= scheduler.at(clock.now() + OFFER_AGAIN_MS, () => {
+    this.#offer ??= scheduler.at(clock.now() + OFFER_RETRY_MS, () => {
       this.#offer = undefined
       const refused = this.#unsent.findIndex((frame) => !this.#channel.send(frame))
       this.#unsent = refused < 0 ? [] : this.#unsent.slice(refused)

@@ -11,7 +11,7 @@ import type { Lifetime } from '../../format/command/key.ts'
 import type { Level } from '../../format/command/level.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
 import type { Turn } from './lane.ts'
-import type { Session } from './session.ts'
+import type { ClientSession } from './session.ts'
 
 /** How an operation is encoded and its answer decoded. Each kind has one constant object: no closures. */
 export interface Verb<Answer> {
@@ -209,7 +209,7 @@ export class Operation<Answer> implements Expiring {
   awaitsRoom = false
   receipt: Receipt = NO_RECEIPT
   /** The session of a write; undefined until the write is sent for the first time. */
-  source: Session | undefined
+  source: ClientSession | undefined
   session: SessionId
   sequence = 0
   acknowledged = 0

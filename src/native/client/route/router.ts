@@ -22,7 +22,7 @@ import { inOrder, Operation, READY, type Verb } from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
 import type { Renewer } from './renewer.ts'
 import { SendQueue } from './send-queue.ts'
-import { Sessions } from './sessions.ts'
+import { ClientSessions } from './sessions.ts'
 import type { BundleVerb } from './shard-bundles.ts'
 import { type ShardRoute, ShardRoutes } from './shard-route.ts'
 import type { WriteOrder } from './write-order.ts'
@@ -72,7 +72,7 @@ export class Router implements LinkHandler, RetryPorts {
   /** Whether a node has said if it collects spans. */
   isInformed = false
   readonly options: RouterOptions
-  readonly sessions: Sessions
+  readonly sessions: ClientSessions
   readonly meters: OperationMeters | undefined
   readonly invariants: Invariants | undefined
   readonly order: WriteOrder
@@ -93,7 +93,7 @@ export class Router implements LinkHandler, RetryPorts {
     this.clock = options.clock
     this.scheduler = options.scheduler
     this.random = options.random
-    this.sessions = new Sessions(options)
+    this.sessions = new ClientSessions(options)
     this.meters = options.meters && new OperationMeters(options.meters, options.clock)
     this.invariants = options.meters && new Invariants(options.meters, options.log)
     this.#links = new Links({ ...options, handler: this })

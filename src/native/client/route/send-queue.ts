@@ -24,8 +24,8 @@ import { detach, Migrating, type Operation, RANGES_READY, READY, SendAgain, take
 import type { OperationMeters } from './operation-meters.ts'
 import { cancellationsOf } from './outcome.ts'
 import { LAST_TRY_MS, PAUSES, RetryTimer, ROOM_PAUSES } from './retry-timer.ts'
-import type { Session } from './session.ts'
-import type { Sessions } from './sessions.ts'
+import type { ClientSession } from './session.ts'
+import type { ClientSessions } from './sessions.ts'
 import { type BundleVerb, ShardBundles } from './shard-bundles.ts'
 import type { ShardRoute, ShardRoutes } from './shard-route.ts'
 import { WriteOrder } from './write-order.ts'
@@ -43,7 +43,7 @@ export interface SendPorts extends TimePorts {
   readonly random: Random
   readonly links: Links
   readonly routes: ShardRoutes
-  readonly sessions: Sessions
+  readonly sessions: ClientSessions
   readonly meters: OperationMeters | undefined
   /** Whether the driver connects to the leaders of all shards. */
   readonly direct: boolean
@@ -461,7 +461,7 @@ export class SendQueue {
 }
 
 /** Gives a write the fields of its head: its session and sequence, unless it has them, and what it tells the shard. */
-function identify(write: Operation<unknown>, session: Session): void {
+function identify(write: Operation<unknown>, session: ClientSession): void {
   if (write.source === undefined) {
     write.source = session
     write.session = session.id

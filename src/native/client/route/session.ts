@@ -12,7 +12,7 @@ const SESSION_WINDOW = 2048
 const UNKNOWN_OUTCOME_WINDOW = 256
 
 /** Invariant: every sequence below `#lowest` is settled, and `#settled` holds those above it. */
-export class Session {
+export class ClientSession {
   readonly id: SessionId
   readonly #first: number
   #last: number

@@ -10,7 +10,7 @@ import { CORRECTED_LEVEL, type Level } from '../../format/command/level.ts'
 import { idempotentVerb } from './body.ts'
 import type { Link } from './link.ts'
 import { Operation } from './operation.ts'
-import { Session } from './session.ts'
+import { ClientSession } from './session.ts'
 import type { ShardRoute } from './shard-route.ts'
 
 /** Ends the session that the operation carries. */
@@ -23,7 +23,7 @@ const END_SESSION = idempotentVerb(
 /** How far a session may begin ahead of the nodes' time, which is a little old when it arrives. */
 const MOST_AHEAD_MS: Millis = 60_000
 
-export class Sessions {
+export class ClientSessions {
   readonly #clock: Clock
   readonly #random: Random
   /** The level on which the cluster's members have agreed. Dated sessions, which count from a time, need level 3. */
@@ -42,9 +42,9 @@ export class Sessions {
   }
 
   /** Returns the session of the next write to a shard. */
-  of(route: ShardRoute): Session {
+  of(route: ShardRoute): ClientSession {
     if (route.session === undefined || route.session.isRetired || route.session.isFull)
-      route.session = new Session(this.#random, this.level >= CORRECTED_LEVEL ? this.#sequence() + route.lead : 1)
+      route.session = new ClientSession(this.#random, this.level >= CORRECTED_LEVEL ? this.#sequence() + route.lead : 1)
     return route.session
   }
 

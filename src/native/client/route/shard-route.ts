@@ -14,7 +14,7 @@ import type { Link } from './link.ts'
 import type { Links } from './links.ts'
 import { NO_RECEIPT, type Operation } from './operation.ts'
 import { PAUSES } from './retry-timer.ts'
-import type { Session } from './session.ts'
+import type { ClientSession } from './session.ts'
 
 const UNOWNED: ShardOwner = { group: 0, replicas: [], leader: '', term: 0, copies: 0 }
 
@@ -38,7 +38,7 @@ export class ShardRoute {
   #detour: Link | undefined
   #pauses = 0
   /** The session of the next write, unless it is full or retired. */
-  session: Session | undefined
+  session: ClientSession | undefined
   /** How far ahead of this driver's clock the sequences of the next session begin, as the shard has required. */
   lead = 0
 

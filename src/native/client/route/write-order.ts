@@ -13,7 +13,7 @@ import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { Lane } from './lane.ts'
 import { type Carrier, type Operation, takeAll, wait } from './operation.ts'
-import type { Session } from './session.ts'
+import type { ClientSession } from './session.ts'
 import type { ShardRoute, ShardRoutes } from './shard-route.ts'
 
 /** Names a key in `Operation.ordered`. */
@@ -109,7 +109,7 @@ export class WriteOrder {
    * Like `holds`, for a write that has passed it, and would use this link and session. If the write need not wait, the
    * caller must send it.
    */
-  holdsOn(operation: Operation<unknown>, link: Carrier, session: Session | undefined): boolean {
+  holdsOn(operation: Operation<unknown>, link: Carrier, session: ClientSession | undefined): boolean {
     const turn = operation.turns?.[0]
     const previous = turn?.previous?.operation
     operation.predecessor = undefined
@@ -122,7 +122,7 @@ export class WriteOrder {
     return operation.isBehind
   }
 
-  #follows(operation: Operation<unknown>, previous: Operation<unknown>, session: Session | undefined): boolean {
+  #follows(operation: Operation<unknown>, previous: Operation<unknown>, session: ClientSession | undefined): boolean {
     // Writes without a leader have no session: see decision 59.
     if (session === undefined)
       return (

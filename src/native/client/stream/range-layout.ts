@@ -8,11 +8,11 @@ import { partsOf } from '../../format/sharding/ranges.ts'
 import type { RangeOwner } from '../../format/wire/topology.ts'
 import type { WatchedPlace, WatchLayout, WatchPart } from './layout.ts'
 
-/** How far the consumer has come with the keys from `key` on, up to the next mark. */
-interface Mark {
+/** How far the consumer has come with the keys from `key` on, up to the next checkpoint. */
+interface Checkpoint {
   readonly key: string
   readonly revision: number
-  /** The mark as a part of a cursor. */
+  /** The checkpoint as a part of a cursor. */
   readonly text: string
 }
 
@@ -31,7 +31,7 @@ const PATTERN = /^w2(?:\.[^.:]*:[0-9a-z]{1,11})+$/
 export class RangeLayout implements WatchLayout {
   readonly parts: readonly WatchPart[]
   readonly #ranges: () => readonly RangeOwner[]
-  readonly #marks: Mark[]
+  readonly #checkpoints: Checkpoint[]
   readonly unknown: readonly WatchedPlace[]
   /** The keys of the map before and after the watched ones. */
   readonly #others: readonly Selection[]
@@ -40,12 +40,12 @@ export class RangeLayout implements WatchLayout {
 
   constructor(ranges: () => readonly RangeOwner[], selection: Selection, from: string | bigint | undefined) {
     this.#ranges = ranges
-    this.#marks = typeof from === 'string' ? readMarks(from) : [markOf('', Number(from ?? UNKNOWN))]
+    this.#checkpoints = typeof from === 'string' ? readCheckpoints(from) : [checkpointOf('', Number(from ?? UNKNOWN))]
     this.parts = this.#placesOf(selection).flatMap((place) =>
-      this.#marks.slice(...this.#span(place)).map(({ key, revision }, at, marks) => ({
+      this.#checkpoints.slice(...this.#span(place)).map(({ key, revision }, at, checkpoints) => ({
         ...place,
         from: key,
-        until: marks[at + 1]?.key ?? place.until,
+        until: checkpoints[at + 1]?.key ?? place.until,
         after: from === undefined ? undefined : revision,
       })),
     )
@@ -62,8 +62,9 @@ export class RangeLayout implements WatchLayout {
     for (const place of this.#otherPlaces) {
       if (place.shard !== shard) continue
       const [first, end] = this.#span(place)
-      for (const [at, mark] of this.#marks.slice(first, end).entries())
-        if (mark.revision < revision || mark.revision === UNKNOWN) this.#marks[first + at] = markOf(mark.key, revision)
+      for (const [at, checkpoint] of this.#checkpoints.slice(first, end).entries())
+        if (checkpoint.revision < revision || checkpoint.revision === UNKNOWN)
+          this.#checkpoints[first + at] = checkpointOf(checkpoint.key, revision)
     }
   }
 
@@ -74,10 +75,10 @@ export class RangeLayout implements WatchLayout {
     return this.#placed.places
   }
 
-  /** Leaves one mark for the keys of the part, so the marks of joined parts become one. */
+  /** Leaves one checkpoint for the keys of the part, so the checkpoints of joined parts become one. */
   advance(part: WatchPart, revision: number): void {
     const [first, end] = this.#span(part)
-    this.#marks.splice(first, end - first, markOf(part.from, revision))
+    this.#checkpoints.splice(first, end - first, checkpointOf(part.from, revision))
   }
 
   divide(part: WatchPart, through: number | undefined): readonly WatchPart[] | undefined {
@@ -87,7 +88,7 @@ export class RangeLayout implements WatchLayout {
   }
 
   get cursor(): string {
-    return `w2.${this.#marks.map(({ text }) => text).join('.')}`
+    return `w2.${this.#checkpoints.map(({ text }) => text).join('.')}`
   }
 
   /** Divides keys among the shards that have them now. */
@@ -96,36 +97,36 @@ export class RangeLayout implements WatchLayout {
     return partsOf(this.#ranges(), selection).map((part) => ({ map, ...boundsOf(map, part), shard: part.shard }))
   }
 
-  /** Cuts the marks at both ends of these keys. Returns the index of their first mark, and that after their last. */
+  /** Cuts the checkpoints at both ends of these keys. Returns the index of their first checkpoint, and that after their last. */
   #span({ from, until }: Selection): readonly [number, number] {
-    return [this.#cut(from), until === '' ? this.#marks.length : this.#cut(until)]
+    return [this.#cut(from), until === '' ? this.#checkpoints.length : this.#cut(until)]
   }
 
-  /** Makes sure that a mark begins at this key, and returns its index. */
+  /** Makes sure that a checkpoint begins at this key, and returns its index. */
   #cut(key: string): number {
-    const at = this.#marks.findLastIndex((mark) => compareKeys(mark.key, key) <= 0)
-    const mark = this.#marks[at]
-    if (mark === undefined || mark.key === key) return at
-    this.#marks.splice(at + 1, 0, markOf(key, mark.revision))
+    const at = this.#checkpoints.findLastIndex((checkpoint) => compareKeys(checkpoint.key, key) <= 0)
+    const checkpoint = this.#checkpoints[at]
+    if (checkpoint === undefined || checkpoint.key === key) return at
+    this.#checkpoints.splice(at + 1, 0, checkpointOf(key, checkpoint.revision))
     return at + 1
   }
 }
 
-function markOf(key: string, revision: number): Mark {
+function checkpointOf(key: string, revision: number): Checkpoint {
   return { key, revision, text: `${encodeURIComponent(key).replaceAll('.', '%2E')}:${revision.toString(36)}` }
 }
 
-function readMarks(cursor: string): Mark[] {
-  const marks = PATTERN.test(cursor) ? cursor.split('.').slice(1).map(readMark) : []
-  const isOrdered = marks.every(({ key }, at) => at === 0 || compareKeys(marks[at - 1]?.key ?? '', key) < 0)
-  if (marks[0]?.key !== '' || !isOrdered) throw invalidCursor(cursor)
-  return marks
+function readCheckpoints(cursor: string): Checkpoint[] {
+  const checkpoints = PATTERN.test(cursor) ? cursor.split('.').slice(1).map(readCheckpoint) : []
+  const isOrdered = checkpoints.every(({ key }, at) => at === 0 || compareKeys(checkpoints[at - 1]?.key ?? '', key) < 0)
+  if (checkpoints[0]?.key !== '' || !isOrdered) throw invalidCursor(cursor)
+  return checkpoints
 }
 
-function readMark(text: string): Mark {
+function readCheckpoint(text: string): Checkpoint {
   const [key = '', revision = ''] = text.split(':')
   try {
-    return markOf(decodeURIComponent(key), Number.parseInt(revision, 36))
+    return checkpointOf(decodeURIComponent(key), Number.parseInt(revision, 36))
   } catch {
     throw invalidCursor(text)
   }

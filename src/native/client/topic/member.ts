@@ -30,7 +30,7 @@ import { ENDLESS } from '../route/router.ts'
 import { feedOf } from '../stream/feed.ts'
 import { watch } from '../stream/watch.ts'
 import { type BatchHandler, FIRST, PartitionBatch, PartitionReader, type StartOffset } from './partition.ts'
-import { AGAIN_MS, type SubscriptionParts, TRANSIENT } from './subscription.ts'
+import { RETRY_DELAY_MS, type SubscriptionParts, TRANSIENT } from './subscription.ts'
 
 const JOIN = commandVerb(TOPIC_COMMAND.join)
 const YIELD = commandVerb(TOPIC_COMMAND.yield)
@@ -59,7 +59,7 @@ interface Owned {
   open: PartitionBatch | undefined
 }
 
-export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
+export class NativeGroupMember implements FeedSource<RecordBatch>, BatchHandler {
   readonly feed: Feed<RecordBatch>
   readonly #topic: string
   readonly #group: string
@@ -198,7 +198,7 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
       this.#loseAll()
       // Leave the group, or the old membership would keep its partitions until its lease has run out.
       await this.#leave(MEMBER_TTL_MS)
-      await pause(this.#parts.router, AGAIN_MS)
+      await pause(this.#parts.router, RETRY_DELAY_MS)
     }
   }
 
@@ -348,7 +348,7 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
       } catch (error) {
         if (!isTroupeError(error, ...TRANSIENT)) throw error
       }
-      await pause(this.#parts.router, AGAIN_MS)
+      await pause(this.#parts.router, RETRY_DELAY_MS)
     }
   }
 

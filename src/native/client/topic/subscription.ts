@@ -21,7 +21,7 @@ import {
 } from './partition.ts'
 
 /** The pause before another try. */
-export const AGAIN_MS: Millis = 200
+export const RETRY_DELAY_MS: Millis = 200
 /** How often a subscription by a pattern checks for topics that the cluster has dropped. */
 const LOOK_MS = 3_600_000
 /** Errors after which the subscription tries again, and a member joins again. */
@@ -136,7 +136,7 @@ export class GrouplessSubscription implements FeedSource<RecordBatch>, BatchHand
         if (this.#over.signal.aborted) return
         if (!isTroupeError(error, ...TRANSIENT)) throw error
       }
-      await pause(router, AGAIN_MS)
+      await pause(router, RETRY_DELAY_MS)
     }
   }
 

@@ -51,7 +51,7 @@ import { Operation } from '../route/operation.ts'
 import { fenceOf } from '../route/parts.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import { RuleBook, type RuleKind } from '../route/rule-book.ts'
-import { GroupMember } from './member.ts'
+import { NativeGroupMember } from './member.ts'
 import type { StartOffset } from './partition.ts'
 import { countRecords, fetchRecords, readRecords } from './read.ts'
 import { batches, GrouplessSubscription, type SubscriptionParts } from './subscription.ts'
@@ -123,7 +123,7 @@ export class NativeTopics implements TopicFacet {
         batches(
           group === undefined
             ? new GrouplessSubscription(options, parts)
-            : new GroupMember({ ...name, group }, options, parts),
+            : new NativeGroupMember({ ...name, group }, options, parts),
         ),
     }
   }

@@ -48,7 +48,7 @@ export function writeGroupMessage(writer: ByteWriter, group: GroupId, message: R
       writeAppendReply(writer, message)
       break
     case 'heartbeat':
-      writeNumbers(writer, MESSAGE.heartbeat, message.term, message.commit, marked(message.round, message.asksPromise))
+      writeNumbers(writer, MESSAGE.heartbeat, message.term, message.commit, flagged(message.round, message.asksPromise))
       break
     case 'heartbeat-reply':
       writeNumbers(
@@ -56,7 +56,7 @@ export function writeGroupMessage(writer: ByteWriter, group: GroupId, message: R
         MESSAGE.heartbeatReply,
         message.term,
         message.commit,
-        marked(message.round, message.refusesPromise),
+        flagged(message.round, message.refusesPromise),
       )
       break
     case 'read-index':
@@ -107,24 +107,24 @@ function readMessage(reader: ByteReader, type: number, term: number): RaftMessag
  * `native/engine/protocol/raft/lease.ts` explains. In the round of an answer, the bit refuses that. Nodes of version 0.1.0 know no
  * promises and return the round unchanged, so they refuse.
  */
-const MARK = 2 ** 52
+const FLAG = 2 ** 52
 
-function marked(round: number, isMarked: boolean | undefined): number {
-  return isMarked === true ? round + MARK : round
+function flagged(round: number, isFlagged: boolean | undefined): number {
+  return isFlagged === true ? round + FLAG : round
 }
 
 function readHeartbeat(reader: ByteReader, term: number): Heartbeat {
   const commit = reader.u53()
   const round = reader.u53()
-  if (round < MARK) return { type: 'heartbeat', term, commit, round }
-  return { type: 'heartbeat', term, commit, round: round - MARK, asksPromise: true }
+  if (round < FLAG) return { type: 'heartbeat', term, commit, round }
+  return { type: 'heartbeat', term, commit, round: round - FLAG, asksPromise: true }
 }
 
 function readHeartbeatReply(reader: ByteReader, term: number): HeartbeatReply {
   const commit = reader.u53()
   const round = reader.u53()
-  if (round < MARK) return { type: 'heartbeat-reply', term, commit, round }
-  return { type: 'heartbeat-reply', term, commit, round: round - MARK, refusesPromise: true }
+  if (round < FLAG) return { type: 'heartbeat-reply', term, commit, round }
+  return { type: 'heartbeat-reply', term, commit, round: round - FLAG, refusesPromise: true }
 }
 
 type Election = Extract<RaftMessage, { type: 'pre-vote' | 'pre-vote-reply' | 'vote' | 'vote-reply' }>

@@ -2,8 +2,8 @@
  * The query by which a cache asks which keys of a map have changed in a shard. The leader answers it, not the state
  * machine. Earlier versions answer `unsupported`.
  *
- * Query: `[kind u8, map text, tenure text, revision u53, wait u32]`.
- * Answer: `[status u8, revision u53, tenure text]`, then `[key text, revision u53]` for each changed key. The status is
+ * Query: `[kind u8, map text, epoch text, revision u53, wait u32]`.
+ * Answer: `[status u8, revision u53, epoch text]`, then `[key text, revision u53]` for each changed key. The status is
  * `ok`, or `absent` if any key may have changed.
  */
 
@@ -17,7 +17,7 @@ export const CHANGED_KEYS_QUERY = 36
 /** A point in the changes of a shard. */
 export interface ChangePosition {
   /** Names a period in which the shard had one leader and the same keys. `''` is no such period. */
-  readonly tenure: string
+  readonly epoch: string
   readonly revision: number
 }
 
@@ -35,7 +35,7 @@ export interface ChangedKeysAnswer extends ChangePosition {
 export function writeChangedKeysQuery(writer: ByteWriter, query: ChangedKeysQuery): void {
   writer.u8(CHANGED_KEYS_QUERY)
   writer.text(query.map)
-  writer.text(query.tenure)
+  writer.text(query.epoch)
   writer.u53(query.revision)
   writer.u32(query.wait)
 }
@@ -43,16 +43,16 @@ export function writeChangedKeysQuery(writer: ByteWriter, query: ChangedKeysQuer
 export function readChangedKeysQuery(bytes: Uint8Array): ChangedKeysQuery {
   const reader = new ByteReader(bytes, 1)
   const map = reader.text(KEY_LIMIT_BYTES)
-  const query = { map, tenure: reader.text(KEY_LIMIT_BYTES), revision: reader.u53(), wait: reader.u32() }
+  const query = { map, epoch: reader.text(KEY_LIMIT_BYTES), revision: reader.u53(), wait: reader.u32() }
   expectQueryEnd(reader)
   return query
 }
 
-export function encodeChangedKeys({ tenure, revision, keys }: ChangedKeysAnswer): Uint8Array {
+export function encodeChangedKeys({ epoch, revision, keys }: ChangedKeysAnswer): Uint8Array {
   const writer = new ByteWriter()
   writer.u8(keys === undefined ? STATUS.absent : STATUS.ok)
   writer.u53(revision)
-  writer.text(tenure)
+  writer.text(epoch)
   for (const [key, newest] of keys ?? []) {
     writer.text(key)
     writer.u53(newest)
@@ -63,7 +63,7 @@ export function encodeChangedKeys({ tenure, revision, keys }: ChangedKeysAnswer)
 export function decodeChangedKeys(bytes: Uint8Array): ChangedKeysAnswer {
   const reader = new ByteReader(bytes)
   const isKnown = reader.u8() === STATUS.ok
-  const position = { revision: reader.u53(), tenure: reader.text() }
+  const position = { revision: reader.u53(), epoch: reader.text() }
   const keys = new Map<string, number>()
   while (reader.remaining > 0) keys.set(reader.text(), reader.u53())
   return { ...position, keys: isKnown ? keys : undefined }

@@ -7,7 +7,7 @@ import type { Demand, ExpiryOptions } from '../../../contract/contract.ts'
 import { rateOf } from '../../../contract/convention/rate.ts'
 import type { LeaderMicros } from './batch.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, encodeSet, QUERY, type SetCommand } from './command.ts'
-import { MARK_COMMAND } from './mark.ts'
+import { MARK_COMMAND } from './map-mark.ts'
 
 /**
  * Each kind but `evict` has the body of a `set`, followed by a {@link Lifetime}, and can be a part of a transaction. The

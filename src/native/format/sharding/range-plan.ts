@@ -179,16 +179,17 @@ function withNewShard(
   const { ranges = NO_RANGES } = map
   const source = ranges.shards[indexOfPoint(ranges.shards, interval.from)]
   if (source === undefined || isMoving(ranges, source)) return
-  const wishes = { home: kind.home, busy: map.groups.find(({ group }) => group === source.group)?.leader }
+  const preference = { home: kind.home, busy: map.groups.find(({ group }) => group === source.group)?.leader }
   const [spare, ...spares] = ranges.spares
-  const { added, groups } = spare === undefined ? newShard(map, room, wishes) : revived(map, spare, room, wishes)
+  const { added, groups } =
+    spare === undefined ? newShard(map, room, preference) : revived(map, spare, room, preference)
   const epoch = map.epoch + 1
   const move = { ...added, ...kind, ...interval, source: source.shard, number: epoch }
   return { ...map, epoch, groups, ranges: { ...ranges, moves: [...ranges.moves, move], spares } }
 }
 
 /** Where a group should have its leader: on `home`, or else not on `busy`. */
-interface Wishes {
+interface LeaderPreference {
   readonly home?: NodeId | undefined
   readonly busy?: NodeId | undefined
 }
@@ -199,17 +200,17 @@ interface Added {
 }
 
 /** Plans a new shard with a new group. */
-function newShard(map: ShardMap, room: Room, wishes: Wishes): Added {
+function newShard(map: ShardMap, room: Room, preference: LeaderPreference): Added {
   const known = allRanges(map.ranges)
   const shard = (Math.max(map.shards.length - 1, ...known.map((range) => range.shard)) + 1) as ShardId
   const group = (Math.max(...map.groups.map((placed) => placed.group)) + 1) as GroupId
-  const placed = placeGroup(map, group, room, wishes)
+  const placed = placeGroup(map, group, room, preference)
   const first = room.nodes.filter(({ node }) => placed.replicas.includes(node))
   return { added: { shard, group, first }, groups: [...map.groups, placed] }
 }
 
-function revived(map: ShardMap, spare: RangeShard, room: Room, wishes: Wishes): Added {
-  return { added: spare, groups: withPlaced(map, placeGroup(map, spare.group, room, wishes)) }
+function revived(map: ShardMap, spare: RangeShard, room: Room, preference: LeaderPreference): Added {
+  return { added: spare, groups: withPlaced(map, placeGroup(map, spare.group, room, preference)) }
 }
 
 function withPlaced({ groups }: ShardMap, placed: Placed): ShardMap['groups'] {
@@ -217,7 +218,12 @@ function withPlaced({ groups }: ShardMap, placed: Placed): ShardMap['groups'] {
 }
 
 /** Places one group. Unless it has a home, its leader is the replica that leads the fewest groups. */
-function placeGroup(map: ShardMap, group: GroupId, { nodes, copies, zones }: Room, { home, busy }: Wishes): Placed {
+function placeGroup(
+  map: ShardMap,
+  group: GroupId,
+  { nodes, copies, zones }: Room,
+  { home, busy }: LeaderPreference,
+): Placed {
   const names = nodes.map(({ node }) => node)
   const [placed] = place([group], names, { count: Math.min(copies, names.length), homeOf: () => home, zones })
   const { replicas } = required(placed, 'a place for the group')

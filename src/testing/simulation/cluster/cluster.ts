@@ -38,7 +38,7 @@ import { countEvent, noteCaughtUp, noteEvent } from './site-events.ts'
 const DRAIN_MS: Millis = 3000
 /** The sizes of payloads and their pieces, so small that large payloads of the queue workload have many pieces. */
 const SIZES = { whole: 200, piece: 100 }
-const START_AGAIN_MS: Millis = 1000
+const RESTART_DELAY_MS: Millis = 1000
 
 export class SimulatedCluster implements Victim {
   readonly queue: EventQueue
@@ -459,7 +459,7 @@ export class SimulatedCluster implements Victim {
     if (site.isReplaced && isTroupeError(error, 'WRONG_CLUSTER')) {
       // The service manager starts a node again that the others do not accept yet.
       this.#crash(site)
-      this.queue.at(this.queue.now() + START_AGAIN_MS, () => this.restart(site.id))
+      this.queue.at(this.queue.now() + RESTART_DELAY_MS, () => this.restart(site.id))
       return
     }
     if (!isTroupeError(error, 'DISK_FAILED') || this.scenario.diskBytes !== undefined) {

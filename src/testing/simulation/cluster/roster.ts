@@ -4,7 +4,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Invariants } from '../check/invariants.ts'
-import type { Staffing, Victim } from '../fault/nemesis.ts'
+import type { MembershipFaults, Victim } from '../fault/nemesis.ts'
 import { Computer } from '../world/computer.ts'
 import type { Coverage } from '../world/coverage.ts'
 import type { EventQueue } from '../world/event-queue.ts'
@@ -25,7 +25,7 @@ const LINGER_MS: Millis = 3000
 /** How long the other nodes may take a stopped twin for alive. */
 const SILENCE_MS: Millis = 3000
 
-export class Roster implements Staffing {
+export class Roster implements MembershipFaults {
   /** All sites that have ever existed. */
   readonly sites: Map<NodeId, Site> = new Map()
   readonly #world: World

@@ -13,7 +13,7 @@ import type { Storage } from '../world/storage.ts'
 import type { Trace } from '../world/trace.ts'
 
 /** The faults that change which processes a cluster has. */
-export interface Staffing {
+export interface MembershipFaults {
   /** The nodes that neither join nor leave. */
   readonly members: readonly NodeId[]
   /** The members without which all programs can go on. */
@@ -29,7 +29,7 @@ export interface Staffing {
 /** The faults that a cluster supports. Calling one of these methods twice has the same effect as once. */
 export interface Victim {
   readonly nodes: readonly NodeId[]
-  readonly roster: Staffing
+  readonly roster: MembershipFaults
   readonly network: SimulatedNetwork
   isRunning(node: NodeId): boolean
   /** Returns a node that leads at least one group; undefined if there is none. */

@@ -69,7 +69,7 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
   const random = new SeededRandom(options.seed)
   const scenario = drawScenario(options.seed, options, random.fork())
   const cluster = new SimulatedCluster(scenario, options.print)
-  const run = new Run(cluster, random, options.consensus ?? 'raft')
+  const run = new SimulationRun(cluster, random, options.consensus ?? 'raft')
   try {
     await run.safetyPhase()
     await run.livenessPhase()
@@ -79,7 +79,7 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
   return run.result()
 }
 
-class Run {
+class SimulationRun {
   readonly #cluster: SimulatedCluster
   readonly #random: SeededRandom
   readonly #history = new History()

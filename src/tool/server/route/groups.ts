@@ -8,7 +8,7 @@ import type { Position } from '../../../contract/contract.ts'
 import type { BatchAnswer } from '../schema/answer/topics.ts'
 import { type Field, integer, optionalText, required, text, type ValuesOf } from '../schema/field.ts'
 import { existingTopic, notFound, TOPIC } from '../service/dataset.ts'
-import { GroupMember } from '../service/group-member.ts'
+import { HttpGroupMember } from '../service/group-member.ts'
 import { nodeOf, placeIn } from '../service/holdings.ts'
 import type { Services } from '../service/services.ts'
 import { type Call, type Routes, route } from './route.ts'
@@ -111,12 +111,12 @@ async function join(services: Services, call: Receiving): Promise<string> {
   const { troupe, holdings, ports } = services
   const { group, limit, from, lease } = call.query
   const topic = await existingTopic(troupe, call.query.topic, call.options)
-  if (holdings.count(GroupMember) >= MOST_MEMBERS)
+  if (holdings.count(HttpGroupMember) >= MOST_MEMBERS)
     throw new TroupeError(
       'OVERLOADED',
       `this server keeps ${MOST_MEMBERS} members of groups: pass \`member\` of the previous answer, or use another node`,
     )
-  const joined = new GroupMember(placeOf(services, call.query), ports, (signal) =>
+  const joined = new HttpGroupMember(placeOf(services, call.query), ports, (signal) =>
     topic.subscribe({ group, batch: limit, signal, ...defined({ from }) }),
   )
   const member = holdings.add(joined, lease)

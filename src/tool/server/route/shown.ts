@@ -18,7 +18,7 @@ const STATES = {
   dead: ['dead'],
   all: ['waiting', 'leased', 'delayed', 'dead'],
 } as const
-const MARK = /^(?:(\d{1,5})\.)?(\d{1,16})@(\d{1,16}(?:\.\d{1,16})?)$/
+const WATERMARK = /^(?:(\d{1,5})\.)?(\d{1,16})@(\d{1,16}(?:\.\d{1,16})?)$/
 const MOMENT = /^until-(\d{1,16})-(\d{1,16})$/
 
 export type What = keyof typeof STATES
@@ -29,18 +29,21 @@ export const SHOWN: Field<string | undefined> = optionalText(
 
 export class Shown {
   readonly #what: What
-  readonly #marks = new Map<number | undefined, { readonly number: number; readonly time: number }>()
-  /** Stands instead of marks: a time, and how many messages the queue had then. */
+  readonly #watermarks = new Map<number | undefined, { readonly number: number; readonly time: number }>()
+  /** Stands instead of watermarks: a time, and how many messages the queue had then. */
   readonly #moment: { readonly time: number; readonly total: number } | undefined
 
   constructor(what: What, text: string) {
     this.#what = what
     const [, until, total] = MOMENT.exec(text) ?? []
     this.#moment = until === undefined ? undefined : { time: Number(until), total: Number(total) }
-    for (const mark of text === 'none' || until !== undefined ? [] : text.split(',')) {
-      const [, shard, number, time] = MARK.exec(mark) ?? []
+    for (const watermark of text === 'none' || until !== undefined ? [] : text.split(',')) {
+      const [, shard, number, time] = WATERMARK.exec(watermark) ?? []
       if (time === undefined) throw badArgument('shown', '`shown` of an answer of GET /api/selection', text)
-      this.#marks.set(shard === undefined ? undefined : Number(shard), { number: Number(number), time: Number(time) })
+      this.#watermarks.set(shard === undefined ? undefined : Number(shard), {
+        number: Number(number),
+        time: Number(time),
+      })
     }
   }
 
@@ -48,25 +51,28 @@ export class Shown {
   add(message: InspectedQueueMessage): boolean {
     if (this.#moment !== undefined) return this.has(message)
     const { shard, number } = partsOf(message.id)
-    const mark = this.#marks.get(shard) ?? { number: 0, time: 0 }
-    this.#marks.set(shard, { number: Math.max(mark.number, number), time: Math.max(mark.time, this.#timeOf(message)) })
+    const watermark = this.#watermarks.get(shard) ?? { number: 0, time: 0 }
+    this.#watermarks.set(shard, {
+      number: Math.max(watermark.number, number),
+      time: Math.max(watermark.time, this.#timeOf(message)),
+    })
     return true
   }
 
   has(message: InspectedQueueMessage): boolean {
     if (this.#moment !== undefined) return Math.floor(this.#timeOf(message)) <= this.#moment.time
     const { shard, number } = partsOf(message.id)
-    const mark = this.#marks.get(shard)
-    return mark !== undefined && number <= mark.number && this.#timeOf(message) <= mark.time
+    const watermark = this.#watermarks.get(shard)
+    return watermark !== undefined && number <= watermark.number && this.#timeOf(message) <= watermark.time
   }
 
-  /** Whether the queue has no message that was sent later. Reads only the first message behind each mark. */
+  /** Whether the queue has no message that was sent later. Reads only the first message behind each watermark. */
   async isAll(queue: TroupeQueue<unknown>, options: CallOptions): Promise<boolean> {
     if (this.#moment !== undefined) {
       const marked = await this.#marked(queue, this.#moment.time, options)
       return (await marked.isAll(queue, options)) && (await totalOf(queue, this.#what, options)) <= this.#moment.total
     }
-    const starts = [{}, ...Array.from(this.#marks, ([shard, { number }]) => ({ after: idOf(shard, number) }))]
+    const starts = [{}, ...Array.from(this.#watermarks, ([shard, { number }]) => ({ after: idOf(shard, number) }))]
     for (const state of STATES[this.#what])
       for (const start of starts)
         for await (const message of peekListed(queue, { ...options, ...start, state, limit: 1 }))
@@ -76,8 +82,8 @@ export class Shown {
 
   toString(): string {
     if (this.#moment !== undefined) return shownUntil(this.#moment.time, this.#moment.total)
-    const marks = Array.from(this.#marks, ([shard, { number, time }]) => `${idOf(shard, number)}@${time}`)
-    return marks.join(',') || 'none'
+    const watermarks = Array.from(this.#watermarks, ([shard, { number, time }]) => `${idOf(shard, number)}@${time}`)
+    return watermarks.join(',') || 'none'
   }
 
   /** Marks the last message of each shard, unless it came after the moment. */
@@ -87,11 +93,13 @@ export class Shown {
       const peek = (range: PeekOptions) => peekListed(queue, { ...options, ...range, state })
       const shards: (number | undefined)[] = []
       for await (const shard of shardsOf(peek)) shards.push(shard)
-      const found = await allEnded(shards.map((shard) => lastOf(peek, shard, marked.#marks.get(shard)?.number ?? 0)))
+      const found = await allEnded(
+        shards.map((shard) => lastOf(peek, shard, marked.#watermarks.get(shard)?.number ?? 0)),
+      )
       for (const last of found) {
         if (last === undefined || !this.has(last)) continue
         const { shard, number } = partsOf(last.id)
-        marked.#marks.set(shard, { number, time: time + 1 })
+        marked.#watermarks.set(shard, { number, time: time + 1 })
       }
     }
     return marked

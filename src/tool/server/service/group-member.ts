@@ -56,7 +56,7 @@ interface OpenBatch {
   readonly json: Uint8Array
 }
 
-export class GroupMember implements Held {
+export class HttpGroupMember implements Held {
   readonly place: string
   readonly #ports: TimePorts
   readonly #ending = new AbortController()
@@ -135,9 +135,9 @@ export class GroupMember implements Held {
 }
 
 export function memberAnswers(holdings: Holdings): MemberAnswers {
-  const find = ({ member, place }: OfMember): GroupMember => {
+  const find = ({ member, place }: OfMember): HttpGroupMember => {
     const found = holdings.find(member, place)
-    if (found instanceof GroupMember) return found
+    if (found instanceof HttpGroupMember) return found
     throw ended()
   }
   return {

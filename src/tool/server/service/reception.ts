@@ -28,7 +28,7 @@ const GRACE_MS: Millis = 2_000
 
 /** How long an acknowledgement waits for keys that a transaction holds, and how often it tries. */
 const CONFLICT_MS: Millis = 1_000
-const AGAIN_MS: Millis = 50
+const RETRY_DELAY_MS: Millis = 50
 
 /** Errors of attempts are plain objects, because the stack of an `Error` would show the frames of this server. */
 const EXPIRED = {
@@ -107,7 +107,7 @@ export class ClientMessage implements Held {
       if (result !== undefined) context.result(fromJson(result), defined({ keep }))
     }
     const { clock } = this.#ports
-    for (const end = clock.now() + CONFLICT_MS; ; await pause(this.#ports, AGAIN_MS)) {
+    for (const end = clock.now() + CONFLICT_MS; ; await pause(this.#ports, RETRY_DELAY_MS)) {
       try {
         return await this.message.acknowledge({ effects })
       } catch (error) {

@@ -39,7 +39,7 @@ test.each([
   [new Map([[1, 2]])],
   [Object.assign([1], { a: 2 })],
 ])(
-  'the value %s is readable if version 0.2.0 wrote it without a mark, and a new record has the mark that 0.2.0 knows',
+  'the value %s is readable if version 0.2.0 wrote it without a tag, and a new record has the tag that 0.2.0 knows',
   (value) => {
     const payload = codec.encode(value)
     expect(codec.decode(read({ value: payload }, OWN).payload)).toEqual(value)

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { createProgram } from '../../../../src/api/actor/actors.ts'
-import { Call } from '../../../../src/api/actor/process/call.ts'
+import { ActorCall } from '../../../../src/api/actor/process/call.ts'
 import type { ProcessContext } from '../../../../src/api/actor/process/program.ts'
 import { blueprintOf, spawn } from '../../../../src/api/actor/process/spawn.ts'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
@@ -93,13 +93,13 @@ test('once calls with many different timeouts are answered, none of their timers
     return timer
   }
   const ignore = (): void => {}
-  const deadlines = new Deadlines<Call>({ clock: new EventQueue(), scheduler: { at, defer: ignore } }, ignore)
-  const calls = Array.from({ length: 100 }, () => new Call('get', [], ignore, ignore))
+  const deadlines = new Deadlines<ActorCall>({ clock: new EventQueue(), scheduler: { at, defer: ignore } }, ignore)
+  const calls = Array.from({ length: 100 }, () => new ActorCall('get', [], ignore, ignore))
   for (const [after, call] of calls.entries()) call.waitIn(deadlines, 1000 + after)
   expect(deadlines.size).toBe(100)
   for (const call of calls) call.reply(1)
   for (let timeout = 1; timeout < 100; timeout++) {
-    const call = new Call('get', [], ignore, ignore)
+    const call = new ActorCall('get', [], ignore, ignore)
     call.waitIn(deadlines, timeout)
     call.reply(1)
   }

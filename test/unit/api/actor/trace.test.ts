@@ -103,9 +103,9 @@ test('an actor that runs in a later turn of the event loop does not inherit the 
   let busyMs = 0
   const clock = { now: () => time.now() + busyMs, wallTime: () => time.wallTime() }
   const scheduler = { at: time.at.bind(time), defer: (task: () => void) => void setImmediate(task) }
-  const outlet = { isWanted: true, report: (ended: readonly SpanRecord[]) => spans.push(...ended) }
+  const exporter = { isWanted: true, report: (ended: readonly SpanRecord[]) => spans.push(...ended) }
   const random = new SeededRandom(1)
-  const tracer = new Tracer({ clock, scheduler, random, outlet, service: 'shop', scopes: TRACE_SCOPES })
+  const tracer = new Tracer({ clock, scheduler, random, exporter, service: 'shop', scopes: TRACE_SCOPES })
   const program = createProgram({ clock, scheduler, random, tracer })
   const seen = new Promise((resolve) => {
     const turn = (): void => {

@@ -7,7 +7,7 @@ import { HISTORY_LIMIT_BYTES } from '../../../../src/api/workflow/definition/lim
 import { newHead } from '../../../../src/api/workflow/history/changes.ts'
 import { changeFor } from '../../../../src/api/workflow/history/commands.ts'
 import { Draft } from '../../../../src/api/workflow/history/draft.ts'
-import { History } from '../../../../src/api/workflow/history/history.ts'
+import { RunHistory } from '../../../../src/api/workflow/history/history.ts'
 import type { RunStore } from '../../../../src/api/workflow/history/store.ts'
 import { RunValues } from '../../../../src/api/workflow/history/values.ts'
 import { defineWorkflow, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
@@ -151,7 +151,7 @@ test('the schema checks and completes the input of `continueAsNew`, and a fix co
 })
 
 test('a full history stores no further results of children', () => {
-  const history = Object.assign(new History(), { bytes: HISTORY_LIMIT_BYTES })
+  const history = Object.assign(new RunHistory(), { bytes: HISTORY_LIMIT_BYTES })
   const head = newHead(0, 1)
   const draft = new Draft({ workflow: 'w', id: 'a', head, history }, 0)
   const values = new RunValues(codecOf())

@@ -4,7 +4,7 @@ import { JsonValues } from '../../../../src/adapter/shared/value/json-value.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'
 import { LossCheck } from '../../../../src/base/value/loss-check.ts'
 import { pack, unpack } from '../../../../src/integration/socket.io/format.ts'
-import { Sessions } from '../../../../src/integration/store/sessions.ts'
+import { WebSessions } from '../../../../src/integration/store/sessions.ts'
 import { openWorld } from '../../api/entity/world.ts'
 import { Money } from './money.ts'
 
@@ -143,6 +143,6 @@ test('a store of sessions warns of an emptied set', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
   const session = { cookie: {}, roles: new Set([1]), price: new Money() }
-  await new Sessions(openWorld().open(), {}, 'sessions').set('a', session)
+  await new WebSessions(openWorld().open(), {}, 'sessions').set('a', session)
   expect(warn.mock.calls).toEqual([[expect.stringContaining('value.roles'), { code: 'CONTENT_DROPPED' }]])
 })

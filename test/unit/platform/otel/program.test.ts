@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import { Program } from '../../../../src/platform/otel/program.ts'
+import { ProgramTelemetry } from '../../../../src/platform/otel/program.ts'
 import { tracingOf } from '../../../../src/platform/otel/tracing.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
 import type { SpanRecord } from '../../../../src/telemetry/span.ts'
@@ -13,17 +13,20 @@ afterEach(() => vi.unstubAllEnvs())
 
 const REQUEST = { traceparent: `00-${'0'.repeat(31)}1-${'2'.repeat(16)}-03`, baggage: 'k=v' }
 
-function programWith(variables: Readonly<Record<string, string>>, log = new Log({ wallTime: () => 0 })): Program {
+function programWith(
+  variables: Readonly<Record<string, string>>,
+  log = new Log({ wallTime: () => 0 }),
+): ProgramTelemetry {
   for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value)
-  return new Program({}, log)
+  return new ProgramTelemetry({}, log)
 }
 
 /** Returns the tracer of a client, and the spans that its node exports. */
 function tracing(variables: Readonly<Record<string, string>>): { tracer: Tracer; exported: SpanRecord[] } {
   const [time, store] = [new VirtualTime(), new TraceStore()]
   const exported: SpanRecord[] = []
-  const outlet = { isWanted: true, report: (spans: readonly SpanRecord[]) => void exported.push(...store.add(spans)) }
-  const ports = { clock: time, scheduler: time, random: new SeededRandom(1), outlet }
+  const exporter = { isWanted: true, report: (spans: readonly SpanRecord[]) => void exported.push(...store.add(spans)) }
+  const ports = { clock: time, scheduler: time, random: new SeededRandom(1), exporter }
   return { tracer: new Tracer({ ...ports, ...tracingOf(programWith(variables)) }), exported }
 }
 

@@ -10,7 +10,7 @@ import type { Millis, Scheduler, TimePorts, Timer } from '../../../../base/time.
 import { isDamagedBlock, isDamagedCopy } from '../../records/cold-store.ts'
 
 /** The pause before another replica is asked to take over the leadership. */
-const AGAIN_MS: Millis = 500
+const RETRY_DELAY_MS: Millis = 500
 /**
  * How many times the replica tries to hand over its leadership. Then it assumes that no other can lead, and clients get
  * the reason of its failure.
@@ -114,6 +114,6 @@ export class Containment implements Scheduler {
     }
     const successor = successors[this.#attempts++ % successors.length]
     if (successor !== undefined) this.#ports.transfer(successor)
-    this.at(this.#ports.clock.now() + AGAIN_MS, () => this.#handOver())
+    this.at(this.#ports.clock.now() + RETRY_DELAY_MS, () => this.#handOver())
   }
 }

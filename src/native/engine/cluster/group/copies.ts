@@ -13,7 +13,7 @@ import {
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
 import { type Binding, writeBinding } from '../../../format/command/binding.ts'
 import { writeRecord } from '../../../format/command/interval.ts'
-import { type NamedMark, writeMark } from '../../../format/command/mark.ts'
+import { type NamedMapMark, writeMark } from '../../../format/command/map-mark.ts'
 import { COPY_ANSWER, type CopyRequest, readCopyRequest } from '../../../format/wire/copy.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { FrozenState, Machine } from '../../machine/machine.ts'
@@ -52,7 +52,7 @@ interface Copy {
   /** The shard's time and revision in the copy. */
   readonly at: Pick<Machine, 'time' | 'revision'>
   readonly parts: Iterator<Uint8Array, void>
-  readonly marks: readonly NamedMark[]
+  readonly marks: readonly NamedMapMark[]
   readonly leased: readonly Binding[]
   readonly losses: Losses
   next: number

@@ -11,7 +11,7 @@ import { BatchWriter, type LeaderMicros } from '../../../format/command/batch.ts
 import { ANSWER_HEAD_BYTES, decodeCommandReply, STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import type { Level } from '../../../format/command/level.ts'
-import { MARK_COMMAND } from '../../../format/command/mark.ts'
+import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
 import { MIGRATION_COMMAND } from '../../../format/command/migration.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import { type TracedKey, writeStageTimes } from '../../../format/wire/trace.ts'

@@ -15,7 +15,7 @@ import {
 } from '../../../format/wire/delivery.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { HeldMessage } from '../../machine/table/leader-view.ts'
-import type { Allowance, Member } from '../stream/allowance.ts'
+import type { CreditWindow, Member } from '../stream/credit-window.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
 
 /** The length from which on an event is sent before the turn of the event loop ends. */
@@ -77,7 +77,7 @@ export class Consumer implements Member {
   readonly name: string
   readonly consumption: number
   /** The limits that all streams of the same worker to this node share. */
-  readonly allowance: Allowance
+  readonly creditWindow: CreditWindow
   readonly #serve: () => void
   #unsettled = 0
   #bytes = 0
@@ -115,12 +115,12 @@ export class Consumer implements Member {
     this.#credit = Math.min(request.credit, CREDIT_LIMIT)
     this.#lastPoll = now
     this.#serve = serve
-    this.allowance = source.allowance(request.consumption)
-    this.allowance.join(this.#credit)
+    this.creditWindow = source.creditWindow(request.consumption)
+    this.creditWindow.join(this.#credit)
   }
 
   get hasRoom(): boolean {
-    return !this.isSilent && this.allowance.hasRoomFor(this)
+    return !this.isSilent && this.creditWindow.hasRoomFor(this)
   }
 
   polled(now: Millis): void {
@@ -131,13 +131,13 @@ export class Consumer implements Member {
   credit(messages: number): void {
     const before = this.#credit
     this.#credit = Math.max(0, Math.min(CREDIT_LIMIT, before + messages))
-    this.allowance.add(this.#credit - before)
+    this.creditWindow.add(this.#credit - before)
   }
 
   take(lease: Lease): void {
     this.#unsettled++
     this.#bytes += lease.bytes
-    this.allowance.begin(lease.bytes)
+    this.creditWindow.begin(lease.bytes)
   }
 
   begin(lease: Lease, message: HeldMessage): void {
@@ -159,13 +159,13 @@ export class Consumer implements Member {
   end(lease: Lease): void {
     this.#unsettled--
     this.#bytes -= lease.bytes
-    this.allowance.end(1, lease.bytes)
+    this.creditWindow.end(1, lease.bytes)
   }
 
   /** Ends the deliveries to this consumer. Unsettled messages count until they are settled. */
   close(): void {
     this.isClosed = true
-    this.allowance.leave(this, this.#credit)
+    this.creditWindow.leave(this, this.#credit)
     this.#credit = 0
     this.source.ended(this.id)
     this.source.leave(this.consumption)
@@ -174,7 +174,7 @@ export class Consumer implements Member {
   /** Ends the deliveries to this consumer, and drops all of its leases. */
   abandon(): void {
     this.close()
-    this.allowance.end(this.#unsettled, this.#bytes)
+    this.creditWindow.end(this.#unsettled, this.#bytes)
     this.#unsettled = 0
     this.#bytes = 0
   }

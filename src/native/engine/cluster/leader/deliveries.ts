@@ -31,7 +31,7 @@ import {
 import type { HandoverNote } from '../../../format/wire/handover-note.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { QueueView } from '../../machine/table/leader-view.ts'
-import type { Allowance } from '../stream/allowance.ts'
+import type { CreditWindow } from '../stream/credit-window.ts'
 import { barRefusal, leaderHint, streamEnd } from '../stream/refusal.ts'
 import { Source } from '../stream/source.ts'
 import { Consumer, type Lease, Settlement } from './consumer.ts'
@@ -48,7 +48,7 @@ export interface DeliveryPorts extends LeaderPorts {
 
 const LEASE_LIMIT_MS: Millis = 86_400_000
 /** How long to wait before proposing the end of an expired lease again. */
-const EXPIRE_AGAIN_MS: Millis = 100
+const EXPIRE_RETRY_MS: Millis = 100
 /** How long a consumer whose connection is lost may take to return for the messages that it works on. */
 const RETURN_MS: Millis = 1000
 const CONSUMERS_LIMIT = 10_000
@@ -64,8 +64,8 @@ export class Deliveries {
   /** The head of the command that settles messages. One object is reused for each settlement. */
   readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
   #dirty: Rotation[] = []
-  /** Allowances (limits on unsettled messages) that may have room again. */
-  readonly #freed = new Set<Allowance>()
+  /** The credit windows that may have room again. */
+  readonly #freed = new Set<CreditWindow>()
   readonly #claims: Claims
   /** The time since which this replica leads; undefined before it does. */
   #ledSince: LeaderMicros | undefined
@@ -104,7 +104,7 @@ export class Deliveries {
     if (request.claims !== undefined) this.#takeClaims(consumer, request.claims)
     this.#returned([consumer])
     this.#serve(rotation)
-    consumer.allowance.offerRoom()
+    consumer.creditWindow.offerRoom()
     consumer.tellAllSent()
   }
 
@@ -116,7 +116,7 @@ export class Deliveries {
     consumer.polled(this.#ports.clock.now())
     consumer.credit(messages)
     this.#serve(this.#rotation(consumer.queue))
-    consumer.allowance.offerRoom()
+    consumer.creditWindow.offerRoom()
     if (messages > 0) consumer.tellAllSent()
   }
 
@@ -313,7 +313,7 @@ export class Deliveries {
       opening.set(Number.POSITIVE_INFINITY)
       for (const consumer of consumers) {
         consumer.abandon()
-        this.#freed.add(consumer.allowance)
+        this.#freed.add(consumer.creditWindow)
         consumer.source.reply(consumer.id, REPLY.ended, streamEnd('moved'))
       }
     }
@@ -492,7 +492,7 @@ export class Deliveries {
       if (this.#leases.find(lease.token) !== lease) continue
       lease.settlement = undefined
       if (isOver || lease.isRevoked) this.#release(lease)
-      else if (isExpiry) this.#leases.setDeadline(lease, this.#ports.clock.now() + EXPIRE_AGAIN_MS)
+      else if (isExpiry) this.#leases.setDeadline(lease, this.#ports.clock.now() + EXPIRE_RETRY_MS)
       else if (lease.consumer.isClosed) this.#reserve(lease)
       else this.#leases.setDeadline(lease, lease.until)
     }
@@ -504,7 +504,7 @@ export class Deliveries {
     this.#leases.remove(lease)
     lease.count?.(this.#ports.time.now())
     consumer.end(lease)
-    this.#freed.add(consumer.allowance)
+    this.#freed.add(consumer.creditWindow)
     if (!lease.isRevoked) this.#ports.queues().unhold(consumer.queue, lease.message)
     this.#markDirty(this.#rotations.get(consumer.queue))
   }
@@ -587,9 +587,9 @@ export class Deliveries {
   /** Offers freed credit to the shards of this node that wait for it. */
   #offerRoom(): void {
     if (this.#freed.size === 0) return
-    for (const allowance of this.#freed) {
-      this.#freed.delete(allowance)
-      allowance.offerRoom()
+    for (const creditWindow of this.#freed) {
+      this.#freed.delete(creditWindow)
+      creditWindow.offerRoom()
     }
   }
 
@@ -699,12 +699,12 @@ class Rotation {
 
   /** Whether there is a consumer that is alive and not yet listed as waiting for room. */
   get wantsMore(): boolean {
-    return this.consumers.some((consumer) => !consumer.isSilent && !consumer.allowance.isWaiting(consumer))
+    return this.consumers.some((consumer) => !consumer.isSilent && !consumer.creditWindow.isWaiting(consumer))
   }
 
   /** Lists the consumers as waiting, so that they get messages when they have room again. */
   wait(priority: number): void {
     this.priority = priority
-    for (const consumer of this.consumers) if (!consumer.isSilent) consumer.allowance.wait(consumer, priority)
+    for (const consumer of this.consumers) if (!consumer.isSilent) consumer.creditWindow.wait(consumer, priority)
   }
 }

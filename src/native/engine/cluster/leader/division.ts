@@ -21,7 +21,7 @@ import {
   writeTaking,
 } from '../../../format/command/interval.ts'
 import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
-import { marksCommand } from '../../../format/command/mark.ts'
+import { marksCommand } from '../../../format/command/map-mark.ts'
 import { markingCommand } from '../../../format/command/migration.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
@@ -40,7 +40,7 @@ const FEW_KEYS = 64
 const LEAST_TIMEOUT_MS: Millis = 1000
 const MOST_TIMEOUT_MS: Millis = 16_000
 /** The pause before a command that has failed is sent again. */
-const AGAIN_MS: Millis = 50
+const RETRY_DELAY_MS: Millis = 50
 /** The pause after a copy that did not fit into the target's memory. It doubles each time. */
 const RESTS: Pauses = { firstMs: 5000, longestMs: 60_000 }
 /** After so many copies that did not fit, the cluster may give the move up. */
@@ -360,7 +360,7 @@ export class Division {
     send(0)
   }
 
-  #later(task: () => void, pause: Millis = AGAIN_MS): void {
+  #later(task: () => void, pause: Millis = RETRY_DELAY_MS): void {
     const { clock, scheduler } = this.#ports
     this.#timer?.cancel()
     this.#timer = scheduler.at(clock.now() + pause, () => {

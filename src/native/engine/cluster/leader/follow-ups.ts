@@ -13,7 +13,7 @@ const MOST_FOR_SHARD = 512
 /** How long a round waits for its answers. */
 const TIMEOUT_MS: Millis = 1000
 /** The pause after a round in which no follow-up has succeeded. */
-const AGAIN_MS: Millis = 200
+const RETRY_DELAY_MS: Millis = 200
 /** The results that end a follow-up. A deletion fails its condition if the key was written since. */
 const FINAL: ReadonlySet<number | undefined> = new Set([STATUS.ok, STATUS.absent, STATUS.conflict, STATUS.malformed])
 
@@ -72,7 +72,7 @@ export class FollowUpRunner {
   }
 
   #report(): void {
-    const timer = this.#after(this.#done.size === 0 ? AGAIN_MS : TIMEOUT_MS, () => this.advance())
+    const timer = this.#after(this.#done.size === 0 ? RETRY_DELAY_MS : TIMEOUT_MS, () => this.advance())
     if (this.#done.size === 0 || !this.#ports.isActive()) return
     const reply = (_id: number, status: number): void => {
       if (this.#timer === timer && status === REPLY.answered) this.#after(0, () => this.advance())

@@ -14,7 +14,7 @@ import { type Connection, Orphans } from './orphans.ts'
 import type { ShardSender } from './outbox-relay.ts'
 
 /** The pause between two searches for stalled transactions and lapsed reservations. */
-const AGAIN_MS: Millis = 250
+const SEARCH_INTERVAL_MS: Millis = 250
 /** How many reads of a shard may wait for intents. */
 const MOST_READS = 65_536
 /** How many callers wait for one command. A client that sends it once more has left its oldest connection. */
@@ -143,7 +143,7 @@ export class IntentKeeper {
   #watch(): void {
     const { clock, scheduler, time } = this.#ports
     this.#orphans ??= new Orphans(time.now())
-    this.#timer = scheduler.at(clock.now() + AGAIN_MS, () => {
+    this.#timer = scheduler.at(clock.now() + SEARCH_INTERVAL_MS, () => {
       this.#timer = undefined
       if (!this.#ports.isActive()) return
       this.#endStalled()

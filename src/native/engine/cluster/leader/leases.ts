@@ -31,7 +31,7 @@ const REVIEW_MS: Millis = 50
  */
 const LEASES_PER_MS = 200
 /** The pause before the end of a lease that could not be proposed is proposed again. */
-const AGAIN_MS: Millis = 100
+const RETRY_DELAY_MS: Millis = 100
 /**
  * How often a leader logs the time that is left of leases without keep-alives. A new leader extends such a lease by at
  * most this time.
@@ -205,7 +205,7 @@ export class LeaseKeeper {
       this.#kept.delete(kept.id)
       return
     }
-    kept.deadline = this.#deadlines.add(kept, this.#ports.clock.now() + AGAIN_MS)
+    kept.deadline = this.#deadlines.add(kept, this.#ports.clock.now() + RETRY_DELAY_MS)
     this.#wakeAt(kept.deadline.priority)
   }
 

@@ -41,7 +41,7 @@ export const BALANCE_LIMITS: BalanceLimits = {
  * How long after a warning the next one may follow. A shard is also left alone for so long if it is large and has no fit
  * point, or if its keys did not fit into the memory of another leader.
  */
-const AGAIN_MS: Millis = 600_000
+const COOLDOWN_MS: Millis = 600_000
 
 /** A range shard is busy or large, but a split would not help. */
 export interface UnsplitEvent {
@@ -118,7 +118,7 @@ export class Balancer {
 
   /** Whether the cluster may begin a move out of a shard. */
   mayMove(shard: number): boolean {
-    return this.#ports.now() - (this.#givenUpAt.get(shard) ?? Number.NEGATIVE_INFINITY) >= AGAIN_MS
+    return this.#ports.now() - (this.#givenUpAt.get(shard) ?? Number.NEGATIVE_INFINITY) >= COOLDOWN_MS
   }
 
   /** Notes that a shard is idle. Returns a shard map that merges two idle shards; undefined if there are none. */
@@ -148,19 +148,19 @@ export class Balancer {
     const { intervals } = replica.machine.view
     const now = this.#ports.now()
     // Finding the middle visits all keys.
-    const middle = now - watched.measuredAt < AGAIN_MS ? undefined : intervals.middle()
+    const middle = now - watched.measuredAt < COOLDOWN_MS ? undefined : intervals.middle()
     if (middle === undefined) return
     const point = pointOf(middle.map, middle.key)
     const advice = adviceOnSize(intervals.owned, point, (part) => intervals.tally(part).bytes / intervals.bytes)
     // A request for a split may get lost, or find another move under way.
-    watched.measuredAt = typeof advice === 'object' ? now - AGAIN_MS + 6 * this.#ports.limits.periodMs : now
+    watched.measuredAt = typeof advice === 'object' ? now - COOLDOWN_MS + 6 * this.#ports.limits.periodMs : now
     this.#follow(advice, replica, watched)
   }
 
   #follow(advice: Advice, { shard }: ShardReplica, watched: Watched): void {
     const now = this.#ports.now()
     if (typeof advice === 'object') this.#ports.report({ type: 'divide', shard, ...advice })
-    if (typeof advice !== 'string' || now - watched.warnedAt < AGAIN_MS) return
+    if (typeof advice !== 'string' || now - watched.warnedAt < COOLDOWN_MS) return
     watched.warnedAt = now
     this.#ports.observe({ type: 'unsplit', shard, obstacle: advice })
   }

@@ -8,7 +8,7 @@ import type { Correction } from '../../host/correction.ts'
 import { catchDiskError } from '../../host/disk-error.ts'
 import type { LogDevice } from '../../host/log-device.ts'
 import type { Disk } from '../../host/port.ts'
-import { type Mending, openSnapshot, type SnapshotFile } from '../../host/snapshot/file.ts'
+import { openSnapshot, type RepairOptions, type SnapshotFile } from '../../host/snapshot/file.ts'
 import { BLOCK_BYTES, parseName } from '../../host/snapshot/format.ts'
 import { ORIGIN } from '../../protocol/core.ts'
 import { decodeConfiguration } from '../../protocol/raft/configuration.ts'
@@ -96,7 +96,7 @@ function ownConfiguration(
   return voters.every((voter) => voter === node) ? last : undefined
 }
 
-function openNewest(disk: Disk, group: GroupId, mending?: Mending): SnapshotFile | undefined {
+function openNewest(disk: Disk, group: GroupId, mending?: RepairOptions): SnapshotFile | undefined {
   const name =
     disk
       .list()

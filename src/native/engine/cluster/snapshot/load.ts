@@ -24,7 +24,7 @@ export function pieceBytesOf({ machine }: Group): number {
   return bytes
 }
 
-/** Returns the size of the node's log, plus one for each read. `Portions` counts a node as busy while this grows. */
+/** Returns the size of the node's log, plus one for each read. `TimeSlices` counts a node as busy while this grows. */
 export function activityOf(groups: ReadonlyMap<GroupId, Group>): number {
   let activity = logBytesOf(groups)
   for (const { readCount } of groups.values()) activity += readCount

@@ -24,8 +24,8 @@ import { SPARED_BYTES } from '../../protocol/raft/spares.ts'
 import type { KeepBlock } from '../../records/cold-store.ts'
 import type { Group } from '../group/group.ts'
 import { activityOf, Drains, IdleWait, isRunning, logBytesOf, pieceBytesOf, writable } from './load.ts'
-import { Portions } from './portions.ts'
 import { Scrubber } from './scrubber.ts'
+import { TimeSlices } from './time-slices.ts'
 
 export interface SnapshotterPorts extends TimePorts {
   readonly log: LogDevice
@@ -329,7 +329,7 @@ export class Snapshotter {
     return true
   }
 
-  /** Writes a snapshot in portions. */
+  /** Writes a snapshot in time slices. */
   #write({ group, groups, frozen, writer, finished, hasLeft }: Draft): void {
     const { guard } = this.#ports
     let [bytes, coldBytes] = [0, 0]
@@ -339,7 +339,7 @@ export class Snapshotter {
       writer.keep?.(block, shape)
     }
     const chunks = (this.#hasImages ? frozen.image(keep, buffer) : frozen.chunks(buffer))[Symbol.iterator]()
-    const portions = new Portions(this.#ports, this.#paceOf(group, groups.size))
+    const slices = new TimeSlices(this.#ports, this.#paceOf(group, groups.size))
     // This removes the keys that were deleted meanwhile, and may read their neighbours from a damaged block.
     const release = (): void => writable(group, () => frozen.release())
     const abandon = (): void => {
@@ -350,8 +350,8 @@ export class Snapshotter {
       if (this.#isStopped) return
       if (group.isStopped) abandon()
       if (hasLeft()) return
-      portions.begin(bytes, bytes === 0 ? 0 : activityOf(groups))
-      while (portions.goesOn(bytes)) {
+      slices.begin(bytes, bytes === 0 ? 0 : activityOf(groups))
+      while (slices.goesOn(bytes)) {
         // A damaged block may have stopped the replica. The new snapshot would need it, and the older one may not.
         const chunk = group.isDamaged ? undefined : writable(group, () => chunks.next())
         if (chunk === undefined) {
@@ -375,7 +375,7 @@ export class Snapshotter {
         writer.write(chunk.value)
         bytes += chunk.value.length
       }
-      portions.plan(bytes, () => guard(step))
+      slices.plan(bytes, () => guard(step))
     }
     step()
   }

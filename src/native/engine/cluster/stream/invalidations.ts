@@ -37,9 +37,9 @@ interface Question {
 
 /**
  * A period in which the log of changes tells all that happens to the shard's keys. A move, a restoration and a recovery
- * change keys without it, and each of them ends the tenure.
+ * change keys without it, and each of them ends the epoch.
  */
-interface Tenure {
+interface Epoch {
   readonly name: string
   readonly term: number
   readonly view: Machine['view']
@@ -69,8 +69,8 @@ export class Invalidations {
   readonly #held = new Map<string, Set<Question>>()
   #heldCount = 0
   #through = 0
-  #tenure: Tenure | undefined
-  #tenures = 0
+  #epoch: Epoch | undefined
+  #epochs = 0
 
   constructor(machine: Machine, ports: InvalidationPorts) {
     this.#machine = machine
@@ -84,11 +84,11 @@ export class Invalidations {
       source.reply(id, REPLY.refused, MALFORMED)
       return
     }
-    const { map, tenure, revision, wait } = query
+    const { map, epoch, revision, wait } = query
     this.advance()
-    this.#tenure ??= this.#newTenure()
+    this.#epoch ??= this.#newEpoch()
     this.#through = this.#machine.revision
-    const isKnown = tenure === this.#tenure.name && revision <= this.#through
+    const isKnown = epoch === this.#epoch.name && revision <= this.#through
     const keys = isKnown ? this.#keysAfter(revision, map) : undefined
     if (keys?.size === 0 && wait > 0 && this.#heldCount < HELD_LIMIT) this.#hold(source, id, map, wait)
     else source.reply(id, REPLY.answered, this.#encode(keys))
@@ -96,8 +96,8 @@ export class Invalidations {
 
   /** Answers the questions about the maps that have changed. */
   advance(): void {
-    if (this.#tenure === undefined) return
-    if (!this.#lasts(this.#tenure)) this.stepDown()
+    if (this.#epoch === undefined) return
+    if (!this.#lasts(this.#epoch)) this.stepDown()
     const before = this.#through
     this.#through = this.#machine.revision
     if (this.#heldCount === 0 || this.#through === before) return
@@ -108,26 +108,26 @@ export class Invalidations {
     }
   }
 
-  /** Ends the tenure. The caches ask again, and then forget their keys of this shard. */
+  /** Ends the epoch. The caches ask again, and then forget their keys of this shard. */
   stepDown(): void {
-    this.#tenure = undefined
+    this.#epoch = undefined
     for (const [map, questions] of this.#held) {
       for (const question of questions) this.#reply(map, question, REPLY.notLeader, leaderHint(undefined))
     }
   }
 
-  #newTenure(): Tenure {
+  #newEpoch(): Epoch {
     const { view } = this.#machine
     const term = this.#ports.term()
     // Another cluster at the same address, such as a restored one, can have the same term.
-    const name = `${term}.${++this.#tenures}.${this.#ports.clock.wallTime()}`
+    const name = `${term}.${++this.#epochs}.${this.#ports.clock.wallTime()}`
     return { name, term, view, intervals: view.intervals.version }
   }
 
-  #lasts(tenure: Tenure): boolean {
+  #lasts(epoch: Epoch): boolean {
     const { view, isClosed } = this.#machine
-    if (isClosed || view !== tenure.view) return false
-    return view.intervals.version === tenure.intervals && this.#ports.term() === tenure.term
+    if (isClosed || view !== epoch.view) return false
+    return view.intervals.version === epoch.intervals && this.#ports.term() === epoch.term
   }
 
   #keysAfter(revision: number, map: string): ReadonlyMap<string, number> | undefined {
@@ -169,6 +169,6 @@ export class Invalidations {
   }
 
   #encode(keys: ReadonlyMap<string, number> | undefined): Uint8Array {
-    return encodeChangedKeys({ tenure: this.#tenure?.name ?? '', revision: this.#through, keys })
+    return encodeChangedKeys({ epoch: this.#epoch?.name ?? '', revision: this.#through, keys })
   }
 }

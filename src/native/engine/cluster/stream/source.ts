@@ -2,7 +2,7 @@
 
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { FRAME, REPLY, readReply, writeReply } from '../../../format/wire/request.ts'
-import { Allowance } from './allowance.ts'
+import { CreditWindow } from './credit-window.ts'
 
 /** Receives replies: a source, or a component of this node. The bytes are valid only during the call. */
 export interface ReplyTarget {
@@ -43,7 +43,7 @@ export class Source implements ReplyTarget {
   readonly #send: (frame: Uint8Array) => boolean
   readonly #dirty: Source[]
   readonly #writer = new ByteWriter(1024)
-  readonly #allowances = new Map<number, Allowance>()
+  readonly #creditWindows = new Map<number, CreditWindow>()
   /** The open streams, by the id of their requests. */
   readonly #streams = new Map<number, Stream>()
   #isDirty = false
@@ -72,17 +72,17 @@ export class Source implements ReplyTarget {
   }
 
   /** The limits that all streams of one call of `consume` share on this channel. `consumption` identifies the call. */
-  allowance(consumption: number): Allowance {
-    const known = this.#allowances.get(consumption)
+  creditWindow(consumption: number): CreditWindow {
+    const known = this.#creditWindows.get(consumption)
     if (known !== undefined) return known
-    const allowance = new Allowance()
-    this.#allowances.set(consumption, allowance)
-    return allowance
+    const creditWindow = new CreditWindow()
+    this.#creditWindows.set(consumption, creditWindow)
+    return creditWindow
   }
 
   /** Drops the credit of a consumer at this node if its last stream has ended. */
   leave(consumption: number): void {
-    if (this.#allowances.get(consumption)?.isEmpty === true) this.#allowances.delete(consumption)
+    if (this.#creditWindows.get(consumption)?.isEmpty === true) this.#creditWindows.delete(consumption)
   }
 
   /** Adds a stream. An earlier one with the same id ends. */

@@ -12,7 +12,7 @@ import type { Done } from '../port.ts'
 import { writeBlock } from './block-list.ts'
 import type { FileWriter } from './file.ts'
 
-export class Draft implements SnapshotWriter {
+export class SnapshotDraft implements SnapshotWriter {
   readonly #file: FileWriter
   readonly #cold: ColdFiles | undefined
   /** Undefined unless the snapshot refers to blocks. */

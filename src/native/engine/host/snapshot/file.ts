@@ -40,25 +40,25 @@ export interface SnapshotFile extends StoredSnapshot, BlockSizes {
 }
 
 /** Each reader restores damaged pages from the parity. This tells it what else to do. */
-export interface Mending {
+export interface RepairOptions {
   restored(correction: Correction, file: DiskFile): void
   /** Whether the checksum of a block may correct one flipped bit. Default: false. */
   readonly correctsBits?: boolean
 }
 
 /** Opens a file, and checks its header and its size. Throws `DATA_DAMAGED`, `VERSION_SKEW`. */
-export function openSnapshot(disk: Disk, named: Named, mending?: Mending): SnapshotFile {
+export function openSnapshot(disk: Disk, named: Named, repair?: RepairOptions): SnapshotFile {
   const file = disk.open(named.name)
   try {
-    return readSnapshot(disk, named, file, mending)
+    return readSnapshot(disk, named, file, repair)
   } catch (error) {
     file.close()
     throw error
   }
 }
 
-function readSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile, mending?: Mending): SnapshotFile {
-  const restored: Restored = (offset, bytes) => mending?.restored({ file: name, offset, bytes, group }, file)
+function readSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile, repair?: RepairOptions): SnapshotFile {
+  const restored: Restored = (offset, bytes) => repair?.restored({ file: name, offset, bytes, group }, file)
   const decode = (part: Uint8Array): FileHeader | undefined =>
     headerBytes(part) === part.length ? decodeHeader(name, part, (checked) => disk.crc32(checked)) : undefined
   const isHeader = (part: Uint8Array): boolean => decode(part) !== undefined
@@ -73,7 +73,7 @@ function readSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile,
   // A file that lacks only some of its parity still has all content.
   if (file.size < end || file.size > (found.hasParity === true ? withParity(end) : end))
     throw damagedSnapshot(name, Math.min(file.size, bytes.length))
-  const correctsBits = mending?.correctsBits === true
+  const correctsBits = repair?.correctsBits === true
   const body = new SnapshotBody(disk, { name, file, headerBytes: bytes.length, end, restored, correctsBits })
   const { header, digest, listBytes, blockBytes } = found
   const frameBytes = found.bodyBytes - listBytes

@@ -22,7 +22,7 @@ import type {
 } from '../log-device.ts'
 import type { Disk, DiskFile } from '../port.ts'
 import { expectFiles, type ListedBlock, readBlocks, WholeSnapshot } from './block-list.ts'
-import { Draft } from './draft.ts'
+import { SnapshotDraft } from './draft.ts'
 import { FileWriter, openSnapshot, type SnapshotFile } from './file.ts'
 import { BLOCK_BYTES, damagedSnapshot, LEFT, missingSnapshot, PARTIAL, parseName, snapshotName } from './format.ts'
 
@@ -250,7 +250,7 @@ export class SnapshotFiles implements SnapshotStore {
       this.#disk.syncDirectory()
       this.#adopt(group, index, draft.pins)
     })
-    const draft: Draft = new Draft(writer, this.blocks)
+    const draft: SnapshotDraft = new SnapshotDraft(writer, this.blocks)
     this.#dropEnded()
     this.#unfinished.add(writer)
     return draft

@@ -521,7 +521,7 @@ export class KeyValue {
     }
     if (table.notesUses) table.use(record, this.now())
     const hasTtl = ttl > 0 && wantsTtl
-    reply.u8(hasTtl ? STATUS.expiry : STATUS.ok)
+    reply.u8(hasTtl ? STATUS.expiring : STATUS.ok)
     reply.u53(table.revisionOf(record))
     if (hasTtl) reply.u53(ttl)
     reply.rawSpan(this.#value)

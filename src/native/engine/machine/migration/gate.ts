@@ -8,7 +8,7 @@ import { COMMAND, type Outcome, QUERY, STATUS } from '../../../format/command/co
 import { INTENT_COMMAND, readPreparation } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { LEASE_COMMAND, LEASE_QUERY } from '../../../format/command/lease.ts'
-import { DATED_PEEK_QUERY, MARK_COMMAND, PEEK_QUERY } from '../../../format/command/mark.ts'
+import { DATED_PEEK_QUERY, MARK_COMMAND, PEEK_QUERY } from '../../../format/command/map-mark.ts'
 import { type Bar, encodeBar, MIGRATING, MIGRATION_COMMAND } from '../../../format/command/migration.ts'
 import { QUEUE_COMMAND, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { SCHEDULE_COMMAND } from '../../../format/command/schedule.ts'

@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { type BundleHead, bodiesOfBundle } from '../../../format/command/bundle.ts'
 import { type CommandHead, isCommitted, type Outcome, STATUS } from '../../../format/command/command.ts'
-import type { Session } from './session.ts'
+import type { ShardSession } from './session.ts'
 
 export interface BundleRun extends BundleHead {
   readonly head: CommandHead
@@ -19,7 +19,7 @@ export interface BundleRun extends BundleHead {
  */
 export function runTogether(
   { head, count, reader, outcome }: BundleRun,
-  session: Session,
+  session: ShardSession,
   runAll: () => void,
 ): boolean {
   for (let part = 1; part <= count; part++) if (!session.admits(head.sequence + part, outcome)) return false

@@ -3,14 +3,14 @@
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type CommandHead, FIRST_DATED, type Outcome, STATUS, sequenceAt } from '../../../format/command/command.ts'
 import type { Predecessor } from '../../../format/command/predecessor.ts'
-import { SESSION_IDLE_MICROS, SESSION_WINDOW, Session, TOUCH_MICROS } from './session.ts'
+import { SESSION_IDLE_MICROS, SESSION_WINDOW, ShardSession, TOUCH_MICROS } from './session.ts'
 
 /** How far the clock of a client may be ahead. Beyond that, the client is refused, and told the time. */
 const AHEAD_MICROS: LeaderMicros = 3_600_000_000
 
 /** Some of the sessions of another shard. */
 export interface SessionsPart {
-  readonly live: readonly Session[]
+  readonly live: readonly ShardSession[]
   readonly forgotten: number
   readonly isFirst: boolean
   readonly isLast: boolean
@@ -26,8 +26,8 @@ export interface SessionsPart {
  */
 export class DatedSessions {
   readonly #limit: number
-  readonly #live: Map<number, Session> = new Map()
-  #last: Session | undefined = undefined
+  readonly #live: Map<number, ShardSession> = new Map()
+  #last: ShardSession | undefined = undefined
   /** The highest sequence that forgotten sessions can have used; 0 if no session was forgotten. */
   forgotten = 0
 
@@ -35,7 +35,7 @@ export class DatedSessions {
     this.#limit = limit
   }
 
-  get live(): Iterable<Session> {
+  get live(): Iterable<ShardSession> {
     return this.#live.values()
   }
 
@@ -43,7 +43,7 @@ export class DatedSessions {
    * Finds or creates the session of a command. Undefined if the command must not run; `outcome` then has the first
    * sequence that a new session may have.
    */
-  enter(head: Omit<CommandHead, 'kind'>, now: LeaderMicros, outcome: Outcome): Session | undefined {
+  enter(head: Omit<CommandHead, 'kind'>, now: LeaderMicros, outcome: Outcome): ShardSession | undefined {
     const { session: id, sequence, acknowledged } = head
     const known = this.#known(id)
     const isNew = known === undefined && acknowledged > this.forgotten
@@ -53,7 +53,7 @@ export class DatedSessions {
       return undefined
     }
     if (isNew) this.#makeRoom(now)
-    const session = known ?? new Session(id, now, acknowledged)
+    const session = known ?? new ShardSession(id, now, acknowledged)
     this.#last = session
     if (!isNew && now - session.touched < TOUCH_MICROS) return session
     session.touched = now
@@ -66,7 +66,7 @@ export class DatedSessions {
    * Finds the session of a command that `resolve` asks about; undefined if the command may have run in a forgotten
    * session.
    */
-  find(id: number, sequence: number, now: LeaderMicros): Session | undefined {
+  find(id: number, sequence: number, now: LeaderMicros): ShardSession | undefined {
     const least = Math.max(FIRST_DATED, this.forgotten + 1, sequence - SESSION_WINDOW / 2)
     const acknowledged = Math.min(sequence, least)
     return this.enter({ session: id, sequence, acknowledged }, now, { status: 0, revision: 0 })
@@ -97,7 +97,7 @@ export class DatedSessions {
     return true
   }
 
-  load(session: Session): void {
+  load(session: ShardSession): void {
     this.#live.set(session.id, session)
   }
 
@@ -127,7 +127,7 @@ export class DatedSessions {
     return this.#live.delete(id)
   }
 
-  #known(id: number): Session | undefined {
+  #known(id: number): ShardSession | undefined {
     return this.#last?.id === id ? this.#last : this.#live.get(id)
   }
 
@@ -138,7 +138,7 @@ export class DatedSessions {
     }
   }
 
-  #forget(session: Session): void {
+  #forget(session: ShardSession): void {
     this.forgotten = Math.max(this.forgotten, session.end)
     this.end(session.id)
   }

@@ -33,7 +33,7 @@ import {
 } from '../../../format/command/interval.ts'
 import { isKeyed, KEY_COMMAND, readUsageQuery } from '../../../format/command/key.ts'
 import { STRICT_LEVEL } from '../../../format/command/level.ts'
-import { MARK_COMMAND } from '../../../format/command/mark.ts'
+import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
 import { readHeldRanges } from '../../../format/command/range.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import { shiftBetween } from '../table/calendar.ts'

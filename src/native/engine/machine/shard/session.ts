@@ -21,7 +21,7 @@ const EXTRA_BYTES: number = 4 * 1024 * 1024
  *
  * Invariant: a slot has a reply only for sequences in [acknowledged, acknowledged + slots).
  */
-export class Session {
+export class ShardSession {
   readonly id: number
   touched: LeaderMicros
   #acknowledged: number
@@ -105,7 +105,7 @@ export class Session {
   }
 
   /** Adds the replies that another shard has kept for the same session. */
-  merge(other: Session): void {
+  merge(other: ShardSession): void {
     this.touched = Math.max(this.touched, other.touched)
     this.acknowledge(other.acknowledged)
     other.forEach((sequence, outcome) => {

@@ -14,7 +14,7 @@ import { takePredecessor, type WillTake } from '../../../format/command/predeces
 import type { MachineLimits } from '../table/limits.ts'
 import type { Task } from '../table/table.ts'
 import { DatedSessions } from './dated-sessions.ts'
-import { SESSION_IDLE_MICROS, Session, TOUCH_MICROS } from './session.ts'
+import { SESSION_IDLE_MICROS, ShardSession, TOUCH_MICROS } from './session.ts'
 
 /**
  * The sessions of a shard, for exactly-once execution as in the Raft thesis (Ongaro 2014, §6.3). Replies are kept for
@@ -30,16 +30,16 @@ import { SESSION_IDLE_MICROS, Session, TOUCH_MICROS } from './session.ts'
  * Invariant: the state depends only on the commands and the times of their batches.
  * Invariant: live and expired sessions are in the order in which they were last touched.
  */
-export class Sessions {
+export class ShardSessions {
   readonly dated: DatedSessions
   readonly #limits: MachineLimits
-  readonly #live: Map<number, Session> = new Map()
+  readonly #live: Map<number, ShardSession> = new Map()
   /** When each expired session was last used. */
   readonly #expired: Map<number, LeaderMicros> = new Map()
   /** Whether the id of an expired session was forgotten, so an unknown session is not certainly new. */
   #hasForgottenIds = false
   /** The session of the previous command, which is often that of the next one too. */
-  #last: Session | undefined = undefined
+  #last: ShardSession | undefined = undefined
 
   constructor(limits: MachineLimits) {
     this.#limits = limits
@@ -50,7 +50,7 @@ export class Sessions {
    * Yields the sessions for a snapshot: first those of version 0.1.0, which count from 1, then those that count from
    * their start time.
    */
-  get live(): Iterable<Session> {
+  get live(): Iterable<ShardSession> {
     return [...this.#live.values(), ...this.dated.live]
   }
 
@@ -63,7 +63,10 @@ export class Sessions {
   }
 
   /** Returns the session that keeps the result, if the command must run now. Otherwise `outcome` has the answer. */
-  admit(head: CommandHead, { time, level, outcome }: Pick<Task, 'time' | 'level' | 'outcome'>): Session | undefined {
+  admit(
+    head: CommandHead,
+    { time, level, outcome }: Pick<Task, 'time' | 'level' | 'outcome'>,
+  ): ShardSession | undefined {
     outcome.revision = 0
     const dated = isDated(head.sequence, level)
     // A snapshot tells the two kinds of sessions apart by what they have acknowledged.
@@ -114,7 +117,7 @@ export class Sessions {
     this.dated.forgotten = forgotten
   }
 
-  load(session: Session): void {
+  load(session: ShardSession): void {
     if (session.acknowledged >= FIRST_DATED) this.dated.load(session)
     else this.#live.set(session.id, session)
   }
@@ -123,7 +126,7 @@ export class Sessions {
     this.#expired.set(id, touched)
   }
 
-  #enter(id: number, mayCreate: boolean, now: LeaderMicros, outcome: Outcome): Session | undefined {
+  #enter(id: number, mayCreate: boolean, now: LeaderMicros, outcome: Outcome): ShardSession | undefined {
     const known = this.#last?.id === id ? this.#last : this.#live.get(id)
     const session = known ?? this.#create(id, mayCreate, now, outcome)
     if (session === undefined) return undefined
@@ -135,7 +138,7 @@ export class Sessions {
     return session
   }
 
-  #create(id: number, mayCreate: boolean, now: LeaderMicros, outcome: Outcome): Session | undefined {
+  #create(id: number, mayCreate: boolean, now: LeaderMicros, outcome: Outcome): ShardSession | undefined {
     outcome.status = STATUS.expired
     if (!mayCreate || this.#expired.has(id)) return undefined
     this.#expire(now)
@@ -143,7 +146,7 @@ export class Sessions {
       outcome.status = STATUS.overloaded
       return undefined
     }
-    const session = new Session(id, now)
+    const session = new ShardSession(id, now)
     this.#live.set(id, session)
     return session
   }

@@ -30,7 +30,7 @@ import {
   LOSSLESS_LEVEL,
   STRICT_LEVEL,
 } from '../../../format/command/level.ts'
-import { MARK_COMMAND } from '../../../format/command/mark.ts'
+import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
 import { MIGRATION_COMMAND } from '../../../format/command/migration.ts'
 import { type Predecessor, takePredecessor, type WillTake } from '../../../format/command/predecessor.ts'
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
@@ -60,8 +60,8 @@ import { encodeImage, ImageLoader } from './image.ts'
 import { laneNameOf, type OutboxTable } from './outbox.ts'
 import { ShardRestore } from './restore.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
-import type { Session } from './session.ts'
-import { Sessions } from './sessions.ts'
+import type { ShardSession } from './session.ts'
+import { ShardSessions } from './sessions.ts'
 import { digestOf, encodeBeginning, encodeSessions, encodeSnapshot, SnapshotReader } from './snapshot.ts'
 import { Tables } from './tables.ts'
 
@@ -90,7 +90,7 @@ export class Shard implements Machine {
   readonly #pieces: PinnedPieces
   readonly #cold: ColdStore | undefined
   #keyValue: KeyValue
-  #sessions: Sessions
+  #sessions: ShardSessions
   #tables: Tables
   /** The tables of a snapshot that is being loaded. */
   #loading: Tables | undefined
@@ -136,7 +136,7 @@ export class Shard implements Machine {
     this.#cold = cold
     this.changes = new ChangeLog(limits)
     this.#keyValue = new KeyValue(this.changes, this.#hash, cold, limits.damage)
-    this.#sessions = new Sessions(limits)
+    this.#sessions = new ShardSessions(limits)
     this.#tables = new Tables(this.#keyValue, this.#pieces, limits, cold)
     this.#restore = new ShardRestore({
       state: () => ({ keyValue: this.#keyValue, tables: this.#tables, pieces: this.#pieces }),
@@ -325,7 +325,7 @@ export class Shard implements Machine {
   beginRestore(adopt?: AdoptBlock): Restoration {
     this.#loading?.discard()
     const keyValue = new KeyValue(this.changes, this.#hash, this.#cold, this.#limits.damage)
-    const sessions = new Sessions(this.#limits)
+    const sessions = new ShardSessions(this.#limits)
     const tables = new Tables(keyValue, this.#pieces, this.#limits, this.#cold)
     this.#loading = tables
     let [time, level] = [0, FIRST_LEVEL]
@@ -507,7 +507,7 @@ export class Shard implements Machine {
   }
 
   /** Whether a migration refuses a command. Unless the client sends it again, no late copy may run after a cancellation. */
-  #isBarred(head: CommandHead, { reader, end }: Pick<BatchReader, 'reader' | 'end'>, session?: Session): boolean {
+  #isBarred(head: CommandHead, { reader, end }: Pick<BatchReader, 'reader' | 'end'>, session?: ShardSession): boolean {
     if (!barsCommand(this.#tables.migration, this.#taskOf(head.kind, reader, end), head.session !== 0)) return false
     if (this.#outcome.status !== STATUS.overloaded) session?.settle(head.sequence, this.#outcome)
     return true

@@ -24,8 +24,8 @@ import type { Piece } from '../table/pieces.ts'
 import { expectVersion, type FrozenTable } from '../table/table.ts'
 import type { DatedSessions, SessionsPart } from './dated-sessions.ts'
 import { NOT_RESTORED, type RestoreState, readRestoreState, writeRestoreState } from './restore-state.ts'
-import { SESSION_WINDOW, Session } from './session.ts'
-import type { Sessions } from './sessions.ts'
+import { SESSION_WINDOW, ShardSession } from './session.ts'
+import type { ShardSessions } from './sessions.ts'
 
 /**
  * The formats of a snapshot. Version 2 adds `forgotten` and `level` to the header, and is written after an entry of
@@ -68,7 +68,7 @@ const CHECKSUM_BYTES = 4
 export interface SnapshotHeader {
   readonly revision: number
   readonly time: LeaderMicros
-  /** Whether the ids of expired sessions were forgotten: see `Sessions.hasForgottenIds`. */
+  /** Whether the ids of expired sessions were forgotten: see `ShardSessions.hasForgottenIds`. */
   readonly hasForgottenIds: boolean
   /** The highest sequence of forgotten sessions: see `DatedSessions.forgotten`. */
   readonly forgotten: number
@@ -81,7 +81,7 @@ export interface SnapshotHeader {
 /** Receives the content of a snapshot in order. Records have been checked; the hash is checked at the end. */
 export interface SnapshotSink {
   header(header: SnapshotHeader): void
-  session(session: Session): void
+  session(session: ShardSession): void
   expired(id: number, touched: LeaderMicros): void
   /** Called with the next few records of a map, which are valid during the call. Maps and keys come in order. */
   records(map: string, records: readonly LoadedRecord[]): void
@@ -112,7 +112,7 @@ export interface FrozenMap {
 }
 
 /** Encodes the header and the sessions as frames, at once, because they change with the next log entry. */
-export function encodeBeginning(header: SnapshotHeader, sessions: Sessions): readonly Uint8Array[] {
+export function encodeBeginning(header: SnapshotHeader, sessions: ShardSessions): readonly Uint8Array[] {
   const frames = new FrameWriter()
   const { writer } = frames
   frames.open(FRAME.header)
@@ -329,7 +329,7 @@ const REPLY_BYTES = 11
 /** Added to the status of a reply that `[extra blob]` follows. */
 const WITH_EXTRA = 0x80
 
-function encodeSession(writer: ByteWriter, session: Session): void {
+function encodeSession(writer: ByteWriter, session: ShardSession): void {
   writer.u53(session.id)
   writer.u53(session.touched)
   writer.u53(session.acknowledged)
@@ -370,13 +370,13 @@ const [FIRST_PART, LAST_PART] = [1, 2]
 export function decodeSessions(reader: ByteReader, end: number): SessionsPart {
   const place = reader.u8()
   const forgotten = reader.u53()
-  const live: Session[] = []
+  const live: ShardSession[] = []
   while (reader.at < end) live.push(decodeSession(reader))
   return { live, forgotten, isFirst: (place & FIRST_PART) !== 0, isLast: (place & LAST_PART) !== 0 }
 }
 
-function decodeSession(reader: ByteReader): Session {
-  const session = new Session(reader.u53(), reader.u53(), reader.u53())
+function decodeSession(reader: ByteReader): ShardSession {
+  const session = new ShardSession(reader.u53(), reader.u53(), reader.u53())
   let last = -1
   for (let left = reader.u32(); left > 0; left--) {
     const distance = reader.u16()

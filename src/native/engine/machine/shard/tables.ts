@@ -35,7 +35,7 @@ import { type FrozenTable, type Renewal, type ShardServices, type Table, type Ta
 import type { RecordLog } from '../topic/record-log.ts'
 import { TopicTable } from '../topic/topic.ts'
 import { IntervalTable } from './intervals.ts'
-import { MarkTable } from './marks.ts'
+import { MapMarkTable } from './map-marks.ts'
 import { OutboxTable } from './outbox.ts'
 
 const TYPES: number = Math.max(MIGRATION_TABLE, GUARD_TABLE) + 1
@@ -88,7 +88,7 @@ export class Tables implements LeaderView {
   readonly schedules: ScheduleTable
   readonly intervals: IntervalTable
   readonly intents: IntentTable
-  readonly marks: MarkTable
+  readonly marks: MapMarkTable
   readonly migration: MigrationMarks = new MigrationMarks((queue) => {
     this.schedules.resume(queue)
     this.queues.resume(queue)
@@ -134,7 +134,7 @@ export class Tables implements LeaderView {
       { keyValue, leases: this.leases, outbox: this.outbox, queues: this.queues, topics: this.topics },
       limits,
     )
-    this.marks = new MarkTable({
+    this.marks = new MapMarkTable({
       keyValue,
       intervals: this.intervals,
       calendar: this.calendar,

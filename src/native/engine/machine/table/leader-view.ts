@@ -7,7 +7,7 @@ import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { Binding } from '../../../format/command/binding.ts'
 import type { Preparation } from '../../../format/command/intent.ts'
 import type { Handover, Tally } from '../../../format/command/interval.ts'
-import type { NamedMark } from '../../../format/command/mark.ts'
+import type { NamedMapMark } from '../../../format/command/map-mark.ts'
 import type { Bar } from '../../../format/command/migration.ts'
 
 /** A message to deliver. Its bytes are views into the table: copy them to keep them. */
@@ -257,7 +257,7 @@ export interface LeaderView {
   readonly schedules: ScheduleView
   readonly outbox: OutboxView
   readonly intervals: IntervalView
-  readonly marks: { readonly all: readonly NamedMark[] }
+  readonly marks: { readonly all: readonly NamedMapMark[] }
 }
 
 /** A key of a map. */

@@ -50,7 +50,7 @@ export interface Difference {
 export function differenceOf(write: Write, before: Present, origin: Origin): Difference {
   const { key, context, steps } = write
   checkType(write, before.items)
-  const draft = new Draft(before, steps, origin)
+  const draft = new WriteDraft(before, steps, origin)
   draft.settle(context, key)
   for (const step of steps) draft.execute(step)
   draft.dropUncovered()
@@ -58,7 +58,7 @@ export function differenceOf(write: Write, before: Present, origin: Origin): Dif
   return { added: [...draft.added], removed: draft.removed, hasFound: draft.hasFound }
 }
 
-class Draft {
+class WriteDraft {
   /** The new items, and new versions of old ones. */
   readonly added: Set<EventualItem> = new Set()
   readonly removed: Dot[] = []

@@ -145,8 +145,8 @@ export class Teller {
     return call.end(troupe.transaction(transfer, this.#options))
   }
 
-  #call(): Call {
-    return new Call(`${this.#ports.name}.${++this.#calls}`, this.#ports)
+  #call(): TellerCall {
+    return new TellerCall(`${this.#ports.name}.${++this.#calls}`, this.#ports)
   }
 }
 
@@ -157,7 +157,7 @@ function twoOf(random: Random, places: readonly Place[]): readonly [Place, Place
 }
 
 /** One call. Its function may run several times, and only the last run may take effect. */
-class Call {
+class TellerCall {
   readonly id: string
   readonly #ports: TellerPorts
   readonly #invokedAt: Millis
@@ -171,12 +171,12 @@ class Call {
     this.#invokedAt = ports.now()
   }
 
-  run(): Run {
+  run(): TellerRun {
     this.#settle('failed')
-    return new Run(`${this.id}/${++this.#runs}`)
+    return new TellerRun(`${this.id}/${++this.#runs}`)
   }
 
-  propose({ id, reads, writes }: Run, emits = false): void {
+  propose({ id, reads, writes }: TellerRun, emits = false): void {
     const event: Begun = { type: 'call', id, at: this.#invokedAt, reads: { ...reads }, writes, emits }
     this.#proposed = id
     this.#ports.record(event)
@@ -196,7 +196,7 @@ class Call {
 }
 
 /** The reads and writes of one run. */
-class Run {
+class TellerRun {
   readonly id: string
   readonly reads: Record<string, string> = {}
   readonly writes: Record<string, string> = {}

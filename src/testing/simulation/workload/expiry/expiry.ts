@@ -12,7 +12,7 @@ import type { Program, ProgramContext } from '../../cluster/program.ts'
 import { Mover } from '../strong-maps.ts'
 import { auditor, clocksLie, lagOf, mayLoseTime, producer, type Workload, type WorkloadPorts } from '../workload.ts'
 import { AtomicCalls, RATE, VALUES } from './atomics.ts'
-import { SESSIONS, Sessions } from './sessions.ts'
+import { ExpiringKeys, SESSIONS } from './expiring-keys.ts'
 
 const MOVE_EVERY_MS: Millis = 1500
 /** How far the time of a replica may be behind without any fault: followers apply entries up to 50 ms late. */
@@ -21,7 +21,7 @@ const SLACK_MS: Millis = 60
 type Make = (context: ProgramContext, number: number, troupe: Troupe) => Promise<unknown>
 
 export function expiryWorkload({ cluster, scenario, random, coverage }: WorkloadPorts): Workload {
-  const sessions = new Sessions()
+  const sessions = new ExpiringKeys()
   const calls: AtomicCall[] = []
   const log = { working: new Set<string>(), isAudited: false }
   // Moving the keys of only one family of maps keeps the number of groups small.

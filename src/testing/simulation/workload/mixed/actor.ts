@@ -94,8 +94,8 @@ export class Actor {
   readonly workers: Worker[]
   /** Running background work, such as watches and workers. */
   readonly background: Set<Promise<void>>
-  /** The numbers that this call uses as content; see `Marks`. */
-  readonly marks: number[] = []
+  /** The numbers that this call uses as content; see `Nonces`. */
+  readonly nonces: number[] = []
   /** The definitions that the current call uses. */
   readonly chosen: string[] = []
   readonly #parts: ActorParts

@@ -21,7 +21,7 @@ const REST_MS: Millis = 4_000_000
  * The time within which a shard resends messages that another shard had no room for. Such messages create their queues
  * again.
  */
-const AGAIN_MS: Millis = 6000
+const RETRY_DELAY_MS: Millis = 6000
 const VISITED = defineMap<number>('visited')
 /** How many keys are visited: so many that each shard has some. */
 const VISITS = 200
@@ -44,10 +44,10 @@ export function emptiedWorkload(ports: WorkloadPorts): Workload {
     isSpared: true,
     async run(troupe, context) {
       const { sleep } = context
-      while (working > 0) await sleep(AGAIN_MS)
-      while (!(await isEmpty(troupe))) await sleep(AGAIN_MS)
+      while (working > 0) await sleep(RETRY_DELAY_MS)
+      while (!(await isEmpty(troupe))) await sleep(RETRY_DELAY_MS)
       await callAgain(troupe, context)
-      while (!(await isEmpty(troupe))) await sleep(AGAIN_MS)
+      while (!(await isEmpty(troupe))) await sleep(RETRY_DELAY_MS)
       await sleep(REST_MS)
       // Visit all shards, because shards learn the time from commands, and then forget idle sessions.
       for (let at = 0; at < VISITS; at++) await troupe.map(VISITED).set(`${at}`, at)

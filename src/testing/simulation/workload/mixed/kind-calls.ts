@@ -7,7 +7,7 @@ import { ignoreConflict } from '../../../../base/error.ts'
 import { defineLedMap, EVENTUAL_KINDS, type Kind, KindMap, LED_KINDS, ledMap, VALUE_KINDS } from '../map-kinds.ts'
 import type { Actor } from './actor.ts'
 import { chooseNamed, TTL_MS } from './choice.ts'
-import { markOf } from './things.ts'
+import { nonceOf } from './things.ts'
 
 const KEYS = ['a/ann', 'b/bob'] as const
 /** The kinds of eventually consistent maps that can read each other's values. */
@@ -50,7 +50,7 @@ export class KindCalls {
       const kind =
         actor.random.below(4) === 0 ? pick(actor, EVENTUAL_KINDS) : actor.pick<Kind>('last-writer-wins', 'keep-both')
       const map = new KindMap(actor.troupe, kind, 'kinds.changing')
-      const value = actor.random.below(4) === 0 ? undefined : markOf(actor.random.next())
+      const value = actor.random.below(4) === 0 ? undefined : nonceOf(actor.random.next())
       const isPlain = kind === 'last-writer-wins' || kind === 'keep-both'
       const condition = value !== undefined && isPlain && context !== undefined ? { context } : {}
       actor.note(`${kind}: write ${key} = ${value}${'context' in condition ? ' with a context' : ''}`)
@@ -86,7 +86,7 @@ function mapOf(actor: Actor, kind: Kind): KindMap {
 /** Writes a key several times without waiting. The last write must count. */
 async function burst(actor: Actor): Promise<unknown> {
   const [map, key] = [mapOf(actor, pick(actor, VALUE_KINDS)), actor.pick(...KEYS)]
-  const values = [0, 1, 2].map(() => (actor.random.below(3) === 0 ? undefined : markOf(actor.random.next())))
+  const values = [0, 1, 2].map(() => (actor.random.below(3) === 0 ? undefined : nonceOf(actor.random.next())))
   actor.note(`${map.kind}: write ${key} = [${values.join()}] without waiting`)
   await Promise.all(values.map((value) => map.write(key, value, CALL)))
   const found = (await map.read(key, CALL)).values

@@ -10,7 +10,7 @@ import type { Program, ProgramContext } from '../../cluster/program.ts'
 import type { Workload, WorkloadPorts } from '../workload.ts'
 import { Actor, Consumers, Habits, Memories } from './actor.ts'
 import { show } from './show.ts'
-import { Marks } from './things.ts'
+import { Nonces } from './things.ts'
 import { act } from './troupe-calls.ts'
 
 const PROGRAMS = 4
@@ -33,7 +33,7 @@ interface Log {
   readonly calls: CallRecord[]
   readonly broken: string[]
   readonly unexpected: readonly ErrorCode[]
-  readonly marks: Marks
+  readonly nonces: Nonces
   readonly habits: Habits
   readonly memories: Memories
   readonly working: Set<string>
@@ -48,7 +48,7 @@ export function mixedWorkload({ random, scenario }: WorkloadPorts): Workload {
     // Count UNSUPPORTED as unexpected only without faults: a new cluster supports all calls once all of its nodes have
     // met.
     unexpected: scenario.faults.length === 0 ? [...UNEXPECTED, 'UNSUPPORTED'] : UNEXPECTED,
-    marks: new Marks(),
+    nonces: new Nonces(),
     habits: new Habits(random.below(2 ** 32)),
     memories: new Memories(),
     working: new Set(),
@@ -57,7 +57,7 @@ export function mixedWorkload({ random, scenario }: WorkloadPorts): Workload {
   return {
     programs: Array.from({ length: PROGRAMS }, (_, at) => programOf(`program-${at}`, log)),
     isDone: () => log.working.size === 0,
-    judge: () => [...log.broken, ...log.marks.judge()],
+    judge: () => [...log.broken, ...log.nonces.judge()],
     history: log.calls,
   }
 }
@@ -95,19 +95,19 @@ async function callOnce(actor: Actor, context: ProgramContext, log: Log): Promis
   try {
     const answer = await act(actor)
     record.end = show(answer)
-    log.marks.see(answer, `the answer to ${context.name}: ${record.text}`)
+    log.nonces.see(answer, `the answer to ${context.name}: ${record.text}`)
   } catch (error) {
     const call = `${context.name}: ${record.text}`
     record.end = show(error)
     judge(log, call, error)
-    log.marks.failed(actor.marks, call, error)
+    log.nonces.failed(actor.nonces, call, error)
   }
   const took = context.now() - begun
   if (took > CALL_MS && !context.closing.aborted) log.broken.push(`${record.text} took ${Math.round(took)} ms`)
 }
 
 function noted(
-  { calls, broken, unexpected, marks }: Log,
+  { calls, broken, unexpected, nonces }: Log,
   { name, now }: ProgramContext,
   text: string,
   value: unknown,
@@ -118,7 +118,7 @@ function noted(
     return
   }
   calls.push({ type: 'call', program: name, at: now(), text, end: show(value) })
-  marks.see(value, text)
+  nonces.see(value, text)
   if (!(value instanceof Error)) return
   judge({ broken, unexpected }, `${name}: ${text}`, value)
   // Report outages and overload too, because background work must survive them.

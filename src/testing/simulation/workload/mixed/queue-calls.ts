@@ -189,8 +189,8 @@ async function sendBurst(actor: Actor, queue: TroupeQueue<unknown>): Promise<Sen
   const deduplicate = { id: 'burst', mode: actor.pick('drop', 'replace', 'debounce', 'requeue') } as const
   const all: Sent[] = []
   for (const options of [{ ...plain, deduplicate }, plain, { ...plain, deduplicate }, plain]) {
-    // Remove the marks, because an error of this call says nothing about the earlier ones.
-    actor.marks.length = 0
+    // Remove the nonces, because an error of this call says nothing about the earlier ones.
+    actor.nonces.length = 0
     all.push(await actor.call(queue, 'send', contentOf(actor), options))
     if (actor.burstPauseMs > 0) await actor.sleep(actor.burstPauseMs)
   }
@@ -281,8 +281,8 @@ async function work(actor: Actor): Promise<void> {
 async function settle(actor: Actor, message: ReceivedMessage<unknown>): Promise<void> {
   for (let left = 1 + actor.random.below(2); left > 0; left--) {
     await one(actor, RECEIVED)(actor, message)
-    // Remove the marks, because an error of the next call says nothing about this call.
-    actor.marks.length = 0
+    // Remove the nonces, because an error of the next call says nothing about this call.
+    actor.nonces.length = 0
   }
 }
 

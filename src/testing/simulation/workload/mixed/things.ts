@@ -175,9 +175,9 @@ export function delicateOf(actor: Actor): unknown {
 export function contentOf(actor: Actor): unknown {
   const { random } = actor
   if (random.below(12) > 0) {
-    const mark = markOf(random.next())
-    actor.marks.push(mark)
-    return mark
+    const nonce = nonceOf(random.next())
+    actor.nonces.push(nonce)
+    return nonce
   }
   return actor.pick<() => unknown>(
     () => null,
@@ -203,23 +203,23 @@ export function headersOf(actor: Actor): Readonly<Record<string, string>> {
   )
 }
 
-/** The least mark. Smaller numbers are no marks, because they also occur as counts. */
+/** The least nonce. Smaller numbers are no nonces, because they also occur as counts. */
 const LEAST = 2 ** 20
-/** Larger numbers are no marks either, because they are times. */
+/** Larger numbers are no nonces either, because they are times. */
 const LIMIT = 2 ** 32
 
 /**
- * Marks are numbers that a call of the mixed workload uses as content, each once. When the error of a call says that
- * nothing was changed, nobody may ever see one of the call's marks.
+ * Nonces are numbers that a call of the mixed workload uses as content, each once. When the error of a call says that
+ * nothing was changed, nobody may ever see one of the call's nonces.
  */
-export class Marks {
-  /** The marks (unique numbers) of calls whose error said that nothing was changed, each with its call. */
+export class Nonces {
+  /** The nonces (unique numbers) of calls whose error said that nothing was changed, each with its call. */
   readonly #denied = new Map<number, string>()
-  /** The first result or event that contained each mark. */
+  /** The first result or event that contained each nonce. */
   readonly #seen = new Map<number, string>()
 
   /**
-   * Notes the marks in a value.
+   * Notes the nonces in a value.
    *
    * @param value the result of a call, or an event such as a message
    */
@@ -233,22 +233,22 @@ export class Marks {
     }
   }
 
-  /** Notes the marks of a call that has failed and changed nothing. */
-  failed(marks: readonly number[], call: string, error: unknown): void {
+  /** Notes the nonces of a call that has failed and changed nothing. */
+  failed(nonces: readonly number[], call: string, error: unknown): void {
     if (!isTroupeError(error) || error.outcome !== 'failed') return
-    for (const mark of marks) this.#denied.set(mark, `${call}: ${error.code}`)
+    for (const nonce of nonces) this.#denied.set(nonce, `${call}: ${error.code}`)
   }
 
-  /** Returns a sentence for each mark that appeared although its call had failed and changed nothing. */
+  /** Returns a sentence for each nonce that appeared although its call had failed and changed nothing. */
   judge(): readonly string[] {
-    return [...this.#denied].flatMap(([mark, call]) => {
-      const where = this.#seen.get(mark)
-      return where === undefined ? [] : [`${call} says that nothing was changed, but ${mark} appeared in ${where}`]
+    return [...this.#denied].flatMap(([nonce, call]) => {
+      const where = this.#seen.get(nonce)
+      return where === undefined ? [] : [`${call} says that nothing was changed, but ${nonce} appeared in ${where}`]
     })
   }
 }
 
-/** Turns a drawn number into a mark, from which {@link Marks} can tell calls apart. */
-export function markOf(drawn: number): number {
+/** Turns a drawn number into a nonce, from which {@link Nonces} can tell calls apart. */
+export function nonceOf(drawn: number): number {
   return LEAST + Math.floor(drawn * (LIMIT - LEAST))
 }

@@ -12,7 +12,7 @@ import { BALANCES, JOURNALS, type Order, RECEIPTS, tally } from './definitions.t
 
 export const ACCOUNTS: readonly string[] = ['ann', 'bob', 'cy']
 export const TALLIES: readonly string[] = ['tally-1', 'tally-2']
-const AGAIN_MS: Millis = 500
+const RETRY_DELAY_MS: Millis = 500
 
 export interface Log extends WorkflowFacts, Audited {
   /** The orders whose start was tried, by their ids. */
@@ -46,7 +46,7 @@ async function watch({ faults }: Log, troupe: Troupe, { sleep }: ProgramContext)
   }
   for (;;) {
     await attempt(follow(), 'COMPACTED')
-    await sleep(AGAIN_MS)
+    await sleep(RETRY_DELAY_MS)
   }
 }
 
@@ -114,7 +114,7 @@ class Audit {
       const reasons = [...(status?.waitsFor ?? []), status?.error?.message ?? []].flat()
       unfinished.set(id, `${id} is ${status?.state ?? 'missing'} [${reasons.join(', ')}]`)
       if (status?.state === 'stuck' && orders.get(id)?.isRefundBroken === true) await attempt(run.resume())
-      await this.#context.sleep(AGAIN_MS)
+      await this.#context.sleep(RETRY_DELAY_MS)
     }
   }
 }

@@ -3,7 +3,7 @@
 import { BrokerMove, choose, type Selection, subjectsOf } from '../../../../api/runtime/migration/broker-move.ts'
 import { isEqual } from '../../../../api/runtime/migration/digest.ts'
 import { EngineMove, type Moved } from '../../../../api/runtime/migration/engine-move.ts'
-import { Marks } from '../../../../api/runtime/migration/marks.ts'
+import { SharedMigrationMark } from '../../../../api/runtime/migration/marks.ts'
 import { type Plan, planOf, refuseEmpty, withoutData } from '../../../../api/runtime/migration/plan.ts'
 import type { MigrationPorts, Side } from '../../../../api/runtime/migration/side.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
@@ -138,11 +138,11 @@ async function reopen(ports: Omit<MigrationPorts, 'target'>, line: CommandLine):
   const { source } = ports
   const selection = selectionOf(line)
   const subjects = selection === undefined ? (['engine'] as const) : subjectsOf(await choose(source, selection, ports))
-  const marks = await Marks.read(source, subjects, ports)
+  const marks = await SharedMigrationMark.read(source, subjects, ports)
   return refusalToReopen(marks, source, line) ?? marks.reopen().then(() => reopened(source))
 }
 
-function refusalToReopen({ found, mark }: Marks, { label }: Side, line: CommandLine): Result | undefined {
+function refusalToReopen({ found, mark }: SharedMigrationMark, { label }: Side, line: CommandLine): Result | undefined {
   const moved = found.find(({ state }) => state === 'moved')
   if (found.length === 0) return failed(`no migration has begun in ${label}`)
   if (mark.state === 'filling')

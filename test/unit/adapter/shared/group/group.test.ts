@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { resetGroup } from '../../../../../src/adapter/shared/group/admin.ts'
-import { GroupMember } from '../../../../../src/adapter/shared/group/member.ts'
+import { AdapterGroupMember } from '../../../../../src/adapter/shared/group/member.ts'
 import { GroupRecord, type StoredText, type TextStore } from '../../../../../src/adapter/shared/group/record.ts'
 import {
   balanced,
@@ -51,7 +51,7 @@ test('a commit moves the offsets only of partitions that the member owns, and on
 test('if a consumer group was reset, a member that then commits an older offset is refused with FENCED', async () => {
   const store = new MemoryText()
   const gained: number[] = []
-  const member = new GroupMember({
+  const member = new AdapterGroupMember({
     topic: 'orders',
     group: 'g',
     store,

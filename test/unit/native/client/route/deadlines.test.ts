@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Call } from '../../../../../src/api/actor/process/call.ts'
+import { ActorCall } from '../../../../../src/api/actor/process/call.ts'
 import { EntityCall } from '../../../../../src/api/entity/call/call.ts'
 import type { Millis, TimePorts } from '../../../../../src/base/time.ts'
 import { Deadlines } from '../../../../../src/call/deadlines.ts'
@@ -62,8 +62,8 @@ const LISTS: Readonly<Record<string, List>> = {
     return () => list.add(new Operation(VERB, {}), 1000)
   },
   actors(ports, late) {
-    const list = new Deadlines<Call>(ports, (call) => call.fail('late'))
-    return () => new Call('get', [], () => {}, late).waitIn(list, 1000)
+    const list = new Deadlines<ActorCall>(ports, (call) => call.fail('late'))
+    return () => new ActorCall('get', [], () => {}, late).waitIn(list, 1000)
   },
   entities(ports, late) {
     const list = new Deadlines<EntityCall>(ports, late)

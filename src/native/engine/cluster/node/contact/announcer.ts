@@ -14,7 +14,7 @@ import type { Term } from '../../../protocol/core.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
-import type { Gathering } from './gathering.ts'
+import type { LeaderPlacement } from './leader-placement.ts'
 import type { Leaders, Led } from './leaders.ts'
 import type { Readiness } from './readiness.ts'
 import type { Transport } from './transport.ts'
@@ -23,7 +23,7 @@ interface AnnouncerParts {
   readonly transport: Transport
   readonly groups: Groups
   readonly readiness: Readiness
-  readonly gathering: Gathering
+  readonly placement: LeaderPlacement
   readonly leaders: Leaders
   readonly leaderless: { keepsData(): boolean; readonly isBehind: boolean }
   readonly disk: { isBehind(): boolean }
@@ -79,7 +79,7 @@ export class Announcer implements NodePart {
   /** Reports this node's readiness, and moves leaderships. Returns true if this must be done again soon. */
   rebalance(reviewed?: readonly Group[]): boolean {
     const { host, settings, ports } = this.#context
-    const { groups, readiness, gathering, leaders, leaderless, disk } = this.#parts
+    const { groups, readiness, placement, leaders, leaderless, disk } = this.#parts
     const isDiskWell = !this.#context.isDiskFull && !host.hasStalled(settings.timing.electionTimeoutMs)
     const isBehind = disk.isBehind() || leaderless.isBehind
     this.#hasArrived ||= groups.shardMap !== undefined && !groups.hasNew
@@ -92,7 +92,7 @@ export class Announcer implements NodePart {
       meta: groups.meta,
       shardMap: groups.shardMap,
     })
-    return leaders.review(ports.clock.now(), isDiskWell, gathering.choose() ? undefined : reviewed)
+    return leaders.review(ports.clock.now(), isDiskWell, placement.choose() ? undefined : reviewed)
   }
 
   #send(led: readonly Led[], to: Iterable<NodeId>): void {

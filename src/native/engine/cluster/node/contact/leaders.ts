@@ -9,14 +9,14 @@ import type { PeerProgress } from '../../../protocol/raft/raft.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { NodeContext } from '../shared/context.ts'
-import type { Gathering } from './gathering.ts'
+import type { LeaderPlacement } from './leader-placement.ts'
 import type { NodeLiveness } from './liveness.ts'
 import type { Readiness } from './readiness.ts'
 
 /** How long the preferred replica must have been ready before the leadership returns to it. */
 const SETTLED_MS: Millis = 5000
 /** How long to wait before a preferred replica that did not take over, though it seemed ready, is asked again. */
-const PREFER_AGAIN_MS: Millis = 60_000
+const PREFER_RETRY_MS: Millis = 60_000
 /** How long deliveries pause at a time, until leadership moves. */
 const PAUSE_STEP_MS: Millis = 500
 /**
@@ -27,7 +27,7 @@ const SETTLE_MS: Millis = 1000
 /** How often a node that drains tries to hand over what it still leads. */
 const DRAIN_STEP_MS: Millis = 10
 /** How long a group whose leadership did not move waits before it pauses its deliveries again. */
-const PAUSE_AGAIN_MS: Millis = 10_000
+const PAUSE_RETRY_MS: Millis = 10_000
 
 /** A voter that lacks fewer bytes of entries gets them in one round trip. */
 const NEAR_BYTES = 256 * 1024
@@ -40,7 +40,7 @@ export interface Led {
 
 /** The peers as this node sees them: whether they are alive, whether they are ready, and which should lead. */
 interface Peers {
-  readonly gathering: Pick<Gathering, 'hub' | 'isInDoubt' | 'preferred'>
+  readonly placement: Pick<LeaderPlacement, 'hub' | 'isInDoubt' | 'preferred'>
   readonly liveness: NodeLiveness
   readonly readiness: Readiness
 }
@@ -49,7 +49,7 @@ export class Leaders {
   readonly #groups: Groups
   readonly #liveness: NodeLiveness
   readonly #readiness: Readiness
-  readonly #gathering: Peers['gathering']
+  readonly #placement: Peers['placement']
   readonly #self: NodeId
   readonly #hints = new Map<GroupId, NodeId>()
   /** The latest terms for which a leader has announced itself. */
@@ -68,8 +68,8 @@ export class Leaders {
   /** Whether this node is about to stop, so that only `handOver` moves its leaderships. */
   isDraining = false
 
-  constructor(groups: Groups, { liveness, readiness, gathering }: Peers, self: NodeId) {
-    this.#gathering = gathering
+  constructor(groups: Groups, { liveness, readiness, placement }: Peers, self: NodeId) {
+    this.#placement = placement
     this.#groups = groups
     this.#liveness = liveness
     this.#readiness = readiness
@@ -177,7 +177,7 @@ export class Leaders {
     for (const node of this.#readySince.keys()) if (!ready.includes(node)) this.#readySince.delete(node)
     for (const node of ready) if (!this.#readySince.has(node)) this.#readySince.set(node, now)
     for (const group of isDiskWell ? reviewed : this.#groups.all.values()) {
-      const preferred = this.#gathering.preferred(group.id)
+      const preferred = this.#placement.preferred(group.id)
       if (!group.isLeader) this.#forget(group)
       else if (isDiskWell && group.isLoaded) isUnsettled = this.#returnLeadership(group, preferred, now) || isUnsettled
       else isUnsettled = this.#stepAside(group) || isUnsettled
@@ -239,7 +239,7 @@ export class Leaders {
   #returnLeadership(group: Group, preferred: NodeId | undefined, now: Millis): boolean {
     const ledSince = this.#ledSince.get(group.id) ?? now
     this.#ledSince.set(group.id, ledSince)
-    if (this.isDraining || this.#gathering.isInDoubt || preferred === undefined || preferred === this.#self)
+    if (this.isDraining || this.#placement.isInDoubt || preferred === undefined || preferred === this.#self)
       return false
     // Any replica can lead the meta group just as well, so it stays where it is.
     if (group.id === META_GROUP || now < (this.#askAgainAt.get(group.id) ?? 0)) return false
@@ -249,7 +249,7 @@ export class Leaders {
     if (progress === undefined || !keepsUp(progress, group.core.commit)) return false
     if (!this.#haveSettled(group, SETTLE_MS, now)) return true
     this.#transfer(group, preferred)
-    this.#askAgainAt.set(group.id, now + PREFER_AGAIN_MS)
+    this.#askAgainAt.set(group.id, now + PREFER_RETRY_MS)
     return false
   }
 
@@ -266,7 +266,7 @@ export class Leaders {
   /** Whether the consumers have settled their messages, or had time to. Pauses deliveries until then. */
   #haveSettled(group: Group, settleMs: Millis, now: Millis): boolean {
     const known = this.#pausedSince.get(group.id)
-    const since = known === undefined || now - known >= PAUSE_AGAIN_MS ? now : known
+    const since = known === undefined || now - known >= PAUSE_RETRY_MS ? now : known
     this.#pausedSince.set(group.id, since)
     if (now - since >= settleMs) return true
     return !group.pauseDeliveries(now + PAUSE_STEP_MS)
@@ -287,7 +287,7 @@ export class Leaders {
     const asked = this.#asked.get(group.id)
     const rank = (node: NodeId): number => (this.#readiness.isReady(node) ? 2 : 0) + (node === asked ? 0 : 1)
     const peers = votersOf(group).filter(({ node }) => this.#liveness.isConnected(node))
-    const { hub } = this.#gathering
+    const { hub } = this.#placement
     const order = (one: PeerProgress, other: PeerProgress): number => {
       if (hub === undefined || !isNear(one, group) || !isNear(other, group)) return other.match - one.match
       return one.node === hub || (other.node !== hub && one.node < other.node) ? -1 : 1

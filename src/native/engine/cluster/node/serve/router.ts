@@ -28,7 +28,7 @@ import { Collectors } from '../../stream/collectors.ts'
 import type { Forwards } from '../../stream/forwards.ts'
 import { LEFT, LOADING, leaderHint, refusal, unknownOperation } from '../../stream/refusal.ts'
 import { type ReplyTarget, Source } from '../../stream/source.ts'
-import type { Gathering } from '../contact/gathering.ts'
+import type { LeaderPlacement } from '../contact/leader-placement.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
 import { holdBack, withBackups } from './first-start.ts'
@@ -50,7 +50,7 @@ const TOO_LARGE = refusal(
 interface RouterParts extends NodeView {
   readonly majority: MajorityClock
   readonly requests: OwnRequests
-  readonly gathering: Gathering
+  readonly placement: LeaderPlacement
   readonly members: Members
   readonly inspection: Inspection
 }
@@ -419,7 +419,7 @@ export class NodeRouter implements NodePart {
     if (owner === undefined) return
     const group = this.#parts.groups.get(owner)
     const shard = group?.isLeader === true ? group.shard(request.shard) : undefined
-    if (shard !== undefined) this.#parts.gathering.servedBytes += request.bytes.length
+    if (shard !== undefined) this.#parts.placement.servedBytes += request.bytes.length
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
     else if (isCommand(request.operation)) {
       if (!this.#parts.disk.refuses(source, request, group)) group.command(shard, source, request)

@@ -24,7 +24,7 @@ import type { Transport } from '../contact/transport.ts'
 import type { Introductions } from '../join/introductions.ts'
 import type { StoredManifest } from '../join/manifest.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
-import { Detour } from './detour.ts'
+import { FullDiskProxy } from './full-disk-proxy.ts'
 import type { NodeStorage } from './storage.ts'
 
 interface LeaderlessParts {
@@ -71,7 +71,7 @@ export class Leaderless implements NodePart {
   readonly eventual: EventualMaps
   readonly registers: PaxosRegisters
   readonly acceptors: AcceptorChanges
-  readonly #detour: Detour
+  readonly #proxy: FullDiskProxy
   readonly #ports: PartPorts
   readonly #parts: LeaderlessParts
   /** When this node learned that it leaves the cluster. */
@@ -102,10 +102,10 @@ export class Leaderless implements NodePart {
       diskRefusal: (bytes) => storage.disk.refusalOfEventual(bytes),
       roomFor: (bytes) => storage.disk.roomFor(bytes, members),
       standsAside: (peer) => parts.readiness.standsAside(peer),
-      declined: () => this.#detour.missed(),
+      declined: () => this.#proxy.missed(),
       isFounder: () => manifest.facts.membership.founders.some((one) => one.directory === directory),
     })
-    this.#detour = new Detour(ports, { ...parts, eventual: this.eventual })
+    this.#proxy = new FullDiskProxy(ports, { ...parts, eventual: this.eventual })
     this.registers = new PaxosRegisters({
       ...shared,
       store: new LoggedStore(storage.registerLog),
@@ -134,7 +134,7 @@ export class Leaderless implements NodePart {
 
   /** Whether the eventually consistent maps lack changes for which the disk had no room. */
   get isBehind(): boolean {
-    return this.#detour.isBehind
+    return this.#proxy.isBehind
   }
 
   /** Whether this member answers calls of eventually consistent maps, itself or through another one. */
@@ -206,7 +206,7 @@ export class Leaderless implements NodePart {
     else if (this.#isStranded) source.reply(request.id, REPLY.refused, STRANDED)
     else {
       this.#parts.storage.budget.expect(request.bytes.length)
-      if (!this.#detour.takes(source, whole, request)) this.#answerEventual(source, request, isFenced)
+      if (!this.#proxy.takes(source, whole, request)) this.#answerEventual(source, request, isFenced)
     }
   }
 
@@ -254,7 +254,7 @@ export class Leaderless implements NodePart {
 
   review(): boolean {
     this.#parts.storage.reviewLocalLogs()
-    this.#detour.review()
+    this.#proxy.review()
     if (this.#parts.groups.hasLeft) this.eventual.watches.end(LEFT)
     return this.acceptors.review()
   }

@@ -2,11 +2,11 @@
 
 import type { CommandLine } from '../../../line/command-line.ts'
 
-const MARKS = ['point', 'comma'] as const
-type Mark = (typeof MARKS)[number]
+const DECIMAL_MARKS = ['point', 'comma'] as const
+type DecimalMark = (typeof DECIMAL_MARKS)[number]
 
 /** The groups of digits may be those of India, such as 12,34,567. */
-const FORMS: Readonly<Record<Mark, RegExp>> = {
+const FORMS: Readonly<Record<DecimalMark, RegExp>> = {
   point: /^([-−+]?)(\d+|[1-9]\d{0,2}([,'’\p{Zs}])(?:(?:\d{3}\3)*|(?:\d\d,)+)\d{3})(?:\.(\d+))?(e[-+]?\d+)?$/iu,
   comma: /^([-−+]?)(\d+|[1-9]\d{0,2}([.'’\p{Zs}])(?:\d{3}\3)*\d{3})(?:,(\d+))?(e[-+]?\d+)?$/iu,
 }
@@ -21,22 +21,22 @@ export interface Cell {
 
 export class CsvNumbers {
   readonly #line: CommandLine
-  readonly #given: Mark | undefined
+  readonly #given: DecimalMark | undefined
   readonly #onGuess: ((note: string) => void) | undefined
   /** The mark of each column, and the cell that has decided it. */
-  readonly #known = new Map<string, Cell & { readonly mark: Mark }>()
+  readonly #known = new Map<string, Cell & { readonly mark: DecimalMark }>()
 
   /** @param onGuess told when a number such as 1.234 is read as JSON, although no other number shows its mark */
   constructor(line: CommandLine, onGuess: ((note: string) => void) | undefined) {
     this.#line = line
-    this.#given = line.choice('decimal', MARKS)
+    this.#given = line.choice('decimal', DECIMAL_MARKS)
     this.#onGuess = onGuess
   }
 
   /** Notes the mark of a column if only one fits this cell. */
   learn(cell: Cell): void {
     if (this.#known.has(cell.column)) return
-    const [mark, other] = MARKS.filter((each) => FORMS[each].test(cell.text))
+    const [mark, other] = DECIMAL_MARKS.filter((each) => FORMS[each].test(cell.text))
     if (mark !== undefined && other === undefined) this.#known.set(cell.column, { ...cell, mark })
   }
 
@@ -57,12 +57,12 @@ export class CsvNumbers {
   }
 
   /** Follows the other columns if they agree, and one of them uses the same sign. */
-  #guess(cell: Cell): Mark {
+  #guess(cell: Cell): DecimalMark {
     const sign = cell.text.includes(',') ? ',' : '.'
     const others = [...this.#known.values()]
     const model = others.find(({ text }) => text.includes(sign))
     const mark = model?.mark ?? 'point'
-    const doubt = `${described(cell)}, which can be ${MARKS.map((each) => read(cell.text, each)).join(' or ')}`
+    const doubt = `${described(cell)}, which can be ${DECIMAL_MARKS.map((each) => read(cell.text, each)).join(' or ')}`
     if ((model === undefined && sign === ',') || others.some((other) => other.mark !== mark))
       throw this.#line.wrong(`${doubt}: ${REMEDY}`)
     if (model === undefined) this.#onGuess?.(`${doubt}; it counts as the first, unless you give --decimal comma`)
@@ -71,7 +71,7 @@ export class CsvNumbers {
   }
 }
 
-function read(text: string, mark: Mark): string | undefined {
+function read(text: string, mark: DecimalMark): string | undefined {
   const [, sign, whole, , fraction, exponent = ''] = FORMS[mark].exec(text) ?? []
   if (whole === undefined) return undefined
   const digits = whole.replaceAll(/\D/g, '') + (fraction === undefined ? '' : `.${fraction}`)

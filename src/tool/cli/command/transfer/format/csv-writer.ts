@@ -8,7 +8,7 @@ import { type ExportedRecord, notCarried } from './record-line.ts'
 /** Excel has this many columns. */
 const MOST_COLUMNS = 16_384
 /** Without a byte order mark, Excel reads UTF-8 in the encoding of the country. */
-const MARK = '\ufeff'
+const BYTE_ORDER_MARK = '\ufeff'
 
 export class CsvTable {
   readonly #columns = new Set<string>()
@@ -24,7 +24,7 @@ export class CsvTable {
 
   /** The first line; none for a table without records. */
   get header(): readonly string[] {
-    return this.#columns.size === 0 ? [] : [MARK + [...this.#columns].map(csvCell).join()]
+    return this.#columns.size === 0 ? [] : [BYTE_ORDER_MARK + [...this.#columns].map(csvCell).join()]
   }
 
   row(record: ExportedRecord): string {

@@ -2,8 +2,8 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../../../../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../../../../../src/base/identity.ts'
 import type { Group } from '../../../../../../src/native/engine/cluster/group/group.ts'
-import { Portions } from '../../../../../../src/native/engine/cluster/snapshot/portions.ts'
 import { Snapshotter, type SnapshotterPorts } from '../../../../../../src/native/engine/cluster/snapshot/snapshotter.ts'
+import { TimeSlices } from '../../../../../../src/native/engine/cluster/snapshot/time-slices.ts'
 import type { LogDevice, SnapshotStore } from '../../../../../../src/native/engine/host/log-device.ts'
 import { MemoryPieceStores } from '../../../../../../src/native/engine/host/piece-files.ts'
 import { MemorySnapshots } from '../../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
@@ -116,13 +116,13 @@ test.each([
     const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction: stretched })
     const { queues, queueAdmin } = cluster.application(true)
     const message = { key: 'a', payload: value, headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }
-    const begin = vi.spyOn(Portions.prototype, 'begin')
+    const begin = vi.spyOn(TimeSlices.prototype, 'begin')
     onTestFinished(() => begin.mockRestore())
     for (let at = 0; at < backlog; at++) void queues.send(QUEUE, { ...message, deduplication: undefined }, {})
     await fill(cluster, 130, (at) => `key ${at % 64}`, 0)
     void queueAdmin.purge(QUEUE.name, 'all', {})
     await cluster.run(2000)
-    const paces = Array.from(new Set(begin.mock.contexts as Portions[]), ({ bytesOfLogged }) => bytesOfLogged)
+    const paces = Array.from(new Set(begin.mock.contexts as TimeSlices[]), ({ bytesOfLogged }) => bytesOfLogged)
     expect(paces).toEqual([expect.closeTo(0.5, 1)])
   },
 )

@@ -18,7 +18,7 @@ import {
 } from '../../../../../../src/native/format/command/intent.ts'
 import { encodePut, KEY_COMMAND, lifetimeOf } from '../../../../../../src/native/format/command/key.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { marksCommand } from '../../../../../../src/native/format/command/mark.ts'
+import { marksCommand } from '../../../../../../src/native/format/command/map-mark.ts'
 import { encodeTransaction, type Part } from '../../../../../../src/native/format/command/transaction.ts'
 import { applyEntry, batchOf, bytes, clearing, command, contents, from, resolving, setting } from '../operations.ts'
 

@@ -14,7 +14,7 @@ const LEAST_HALF = 64
 const BACKLOG_MS: Millis = 100
 
 /** In a backlog, the next messages are taken while the acknowledgements of the last ones wait for the disk. */
-export class Intake {
+export class FetchPolicy {
   readonly #most: number
   readonly #draining: AbortSignal | undefined
   readonly #change = new Wakeup()

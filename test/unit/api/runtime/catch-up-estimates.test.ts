@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { Remaining } from '../../../../src/api/runtime/remaining.ts'
+import { CatchUpEstimates } from '../../../../src/api/runtime/catch-up-estimates.ts'
 
 /** Estimates every 15 s, as Prometheus asks, while a group reads `read` records a second and `published` arrive. */
 function estimates(backlog: number, { read, published }: { readonly read: number; readonly published: number }) {
   let now = 0
-  const remaining = new Remaining({ now: () => now, wallTime: () => now })
+  const remaining = new CatchUpEstimates({ now: () => now, wallTime: () => now })
   const found: { readonly estimate: number | undefined; readonly truth: number }[] = []
   for (let records = backlog; records > 0 && now <= 600_000; now += 15_000) {
     // Consumers commit in batches, so the backlog is never exactly on the line.
@@ -29,7 +29,7 @@ test('if a consumer group falls further behind, the estimate says that it never 
 
 test('a consumer group has an estimate even if Prometheus asks only every two minutes', () => {
   let now = 0
-  const remaining = new Remaining({ now: () => now, wallTime: () => now })
+  const remaining = new CatchUpEstimates({ now: () => now, wallTime: () => now })
   remaining.update('clicks/mails', 3_000)
   now += 120_000
   expect(remaining.update('clicks/mails', 2_000)).toBeCloseTo(240_000)

@@ -24,7 +24,7 @@ interface Need {
   readonly isSpare: boolean
 }
 
-export class Room {
+export class ServerCapacity {
   readonly #most: number
   /** The server's processes that may have outlived their connections. */
   readonly #lost = new Set<string>()

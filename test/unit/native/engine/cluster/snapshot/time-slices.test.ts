@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest'
-import { Portions } from '../../../../../../src/native/engine/cluster/snapshot/portions.ts'
+import { TimeSlices } from '../../../../../../src/native/engine/cluster/snapshot/time-slices.ts'
 import { EventQueue } from '../../../../../../src/testing/simulation/world/event-queue.ts'
 
 const CHUNK_BYTES = 16 * 1024
 
-/** How many chunks the portion after a turn of this length has, if each chunk takes a millisecond. */
+/** How many chunks the slice after a turn of this length has, if each chunk takes a millisecond. */
 function chunksAfter(turnMs: number): number {
   let now = 0
-  const portions = new Portions({ clock: { now: () => now, wallTime: () => now }, scheduler: new EventQueue() })
+  const slices = new TimeSlices({ clock: { now: () => now, wallTime: () => now }, scheduler: new EventQueue() })
   now += turnMs
   let chunks = 0
-  for (portions.begin(0, 0); portions.goesOn(chunks * CHUNK_BYTES); now++) chunks++
+  for (slices.begin(0, 0); slices.goesOn(chunks * CHUNK_BYTES); now++) chunks++
   return chunks
 }
 
@@ -25,15 +25,15 @@ test.each([
 /** How many milliseconds a snapshot of 100 MB takes while the log grows at this rate, if writing takes no time. */
 function durationWith(loggedPerMs: number, burstBytes = 0, bytesOfLogged = 1): number {
   const time = new EventQueue()
-  const portions = new Portions({ clock: time, scheduler: time }, bytesOfLogged)
+  const slices = new TimeSlices({ clock: time, scheduler: time }, bytesOfLogged)
   let [bytes, endedAt] = [0, 0]
-  const portion = (): void => {
+  const slice = (): void => {
     const logged = loggedPerMs * (1 + time.now()) + (time.now() > 100 ? burstBytes : 0)
-    for (portions.begin(bytes, logged); portions.goesOn(bytes); ) bytes += CHUNK_BYTES
+    for (slices.begin(bytes, logged); slices.goesOn(bytes); ) bytes += CHUNK_BYTES
     endedAt = time.now()
-    if (bytes < 100e6) portions.plan(bytes, portion)
+    if (bytes < 100e6) slices.plan(bytes, slice)
   }
-  portion()
+  slice()
   while (time.step(60_000));
   return endedAt
 }

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { Allowance, type Member } from '../../../../../../src/native/engine/cluster/stream/allowance.ts'
+import { CreditWindow, type Member } from '../../../../../../src/native/engine/cluster/stream/credit-window.ts'
 
 const SHARDS = 4
 const MIB = 2 ** 20
@@ -10,13 +10,13 @@ class Shard implements Member {
   waiting = 0
   unsettled = 0
   hasToldLast: boolean | undefined
-  readonly #allowance: Allowance
+  readonly #creditWindow: CreditWindow
   readonly #bytes: number
 
-  constructor(allowance: Allowance, credit: number, bytes = 1) {
-    this.#allowance = allowance
+  constructor(creditWindow: CreditWindow, credit: number, bytes = 1) {
+    this.#creditWindow = creditWindow
     this.#bytes = bytes
-    allowance.join(credit)
+    creditWindow.join(credit)
   }
 
   arrive(count: number): void {
@@ -27,17 +27,17 @@ class Shard implements Member {
   settle(count: number): void {
     const settled = Math.min(count, this.unsettled)
     this.unsettled -= settled
-    this.#allowance.end(settled, settled * this.#bytes)
+    this.#creditWindow.end(settled, settled * this.#bytes)
     this.serve()
-    this.#allowance.offerRoom()
+    this.#creditWindow.offerRoom()
   }
 
   serve(): void {
-    for (; this.waiting > 0 && this.#allowance.hasRoomFor(this); this.waiting--) {
+    for (; this.waiting > 0 && this.#creditWindow.hasRoomFor(this); this.waiting--) {
       this.unsettled++
-      this.#allowance.begin(this.#bytes)
+      this.#creditWindow.begin(this.#bytes)
     }
-    if (this.waiting > 0) this.#allowance.wait(this)
+    if (this.waiting > 0) this.#creditWindow.wait(this)
   }
 
   tellMoreWait(): void {
@@ -58,16 +58,16 @@ const step = fc.record({
 test('a consumer never has more unsettled messages than its credit allows, and no message waits while credit is left', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
-      const allowance = new Allowance()
-      const shards = Array.from({ length: SHARDS }, () => new Shard(allowance, 2))
+      const creditWindow = new CreditWindow()
+      const shards = Array.from({ length: SHARDS }, () => new Shard(creditWindow, 2))
       let credit = 2 * SHARDS
       for (const { what, shard, count } of steps) {
         if (what === 'arrive') shards[shard]?.arrive(count)
         else if (what === 'settle') shards[shard]?.settle(count)
         else {
           credit += count
-          allowance.add(count)
-          allowance.offerRoom()
+          creditWindow.add(count)
+          creditWindow.offerRoom()
         }
         const unsettled = shards.reduce((sum, each) => sum + each.unsettled, 0)
         const waiting = shards.reduce((sum, each) => sum + each.waiting, 0)
@@ -81,8 +81,8 @@ test('a consumer never has more unsettled messages than its credit allows, and n
 test('shards that always have messages get equal parts of the credit of a consumer', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(SHARDS - 1), { minLength: 40, maxLength: 80 }), (order) => {
-      const allowance = new Allowance()
-      const shards = Array.from({ length: SHARDS }, (_, at) => new Shard(allowance, at === 0 ? 3 : 0))
+      const creditWindow = new CreditWindow()
+      const shards = Array.from({ length: SHARDS }, (_, at) => new Shard(creditWindow, at === 0 ? 3 : 0))
       for (const shard of shards) shard.arrive(1000)
       for (const _ of order) {
         const busy = shards.find(({ unsettled }) => unsettled > 0)
@@ -95,8 +95,8 @@ test('shards that always have messages get equal parts of the credit of a consum
 })
 
 test('a consumer with 16 MiB of unsettled payloads gets no more messages', () => {
-  const allowance = new Allowance()
-  const shard = new Shard(allowance, 100, 10 * MIB)
+  const creditWindow = new CreditWindow()
+  const shard = new Shard(creditWindow, 100, 10 * MIB)
   shard.arrive(5)
   expect(shard.unsettled).toBe(2)
   expect(shard.hasToldLast).toBe(undefined)
@@ -105,12 +105,12 @@ test('a consumer with 16 MiB of unsettled payloads gets no more messages', () =>
 })
 
 test('if the stream that should tell a consumer of waiting messages ends, another stream of the same consumer does so', () => {
-  const allowance = new Allowance()
-  const [first, second] = [new Shard(allowance, 1), new Shard(allowance, 0)]
+  const creditWindow = new CreditWindow()
+  const [first, second] = [new Shard(creditWindow, 1), new Shard(creditWindow, 0)]
   first.arrive(2)
   second.arrive(1)
   expect([first.hasToldLast, second.hasToldLast]).toEqual([true, undefined])
-  allowance.leave(first, 0)
+  creditWindow.leave(first, 0)
   expect(second.hasToldLast).toBe(true)
 })
 
@@ -118,14 +118,14 @@ test('the last word to a client is that no message waits, also if its credit cro
   const lastWords: boolean[] = []
   fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
-      const allowance = new Allowance()
-      const shard = new Shard(allowance, 2)
+      const creditWindow = new CreditWindow()
+      const shard = new Shard(creditWindow, 2)
       for (const { what, count } of steps) {
         if (what === 'arrive') shard.arrive(count)
         else if (what === 'settle') shard.settle(count)
         else {
-          allowance.add(count)
-          allowance.offerRoom()
+          creditWindow.add(count)
+          creditWindow.offerRoom()
         }
       }
       while (shard.unsettled > 0) shard.settle(1)

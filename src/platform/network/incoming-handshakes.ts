@@ -24,7 +24,7 @@ export interface ReceptionPorts {
 /** How often refusals are reported, so that strangers cannot fill the log. */
 const REPORT_MS: Millis = 60_000
 
-export class Reception {
+export class IncomingHandshakes {
   readonly #ports: ReceptionPorts
   #reportedAt: Millis = Number.NEGATIVE_INFINITY
   /** The accepted sockets whose handshakes have not ended, the oldest first. */

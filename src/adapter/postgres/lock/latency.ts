@@ -9,7 +9,7 @@ const LONGEST_TERM_MS: Millis = 15_000
 /** After this time, a slow answer counts half. */
 const HALF_LIFE_MS: Millis = 5000
 
-export class Slowness {
+export class LockLatency {
   #slowest: Millis = 0
   #notedAt: Millis = 0
 

@@ -28,7 +28,7 @@ interface Layout {
   readonly homes: ReadonlyMap<GroupId, NodeId>
 }
 
-export class Gathering implements NodePart {
+export class LeaderPlacement implements NodePart {
   readonly frames: readonly number[] = [FRAME.load]
   /** The bytes of all requests that the leaders of this node have taken. */
   servedBytes = 0

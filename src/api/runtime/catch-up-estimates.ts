@@ -17,7 +17,7 @@ interface Point {
   readonly records: number
 }
 
-export class Remaining {
+export class CatchUpEstimates {
   readonly #clock: Clock
   /** The last measurements of each consumer group, oldest first. */
   readonly #groups = new Map<string, readonly Point[]>()

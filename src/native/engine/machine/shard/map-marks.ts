@@ -19,11 +19,11 @@ import {
   DATE_BYTES,
   DATED_PEEK_QUERY,
   MARK_COMMAND,
-  type NamedMark,
+  type NamedMapMark,
   PEEK_QUERY,
   readMarks,
   writeMark,
-} from '../../../format/command/mark.ts'
+} from '../../../format/command/map-mark.ts'
 import { Barred } from '../key-value/barred.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import { type CalendarState, dateOf } from '../table/calendar.ts'
@@ -44,7 +44,7 @@ export interface MarkPorts {
 }
 
 /** Has the type of maps, so that it gets the commands and queries of that type which the maps do not know. */
-export class MarkTable implements Table {
+export class MapMarkTable implements Table {
   readonly type: number = TABLE.map
   readonly dueAt: number = Number.POSITIVE_INFINITY
   readonly #ports: MarkPorts
@@ -55,7 +55,7 @@ export class MarkTable implements Table {
     this.#ports = ports
   }
 
-  get all(): readonly NamedMark[] {
+  get all(): readonly NamedMapMark[] {
     return [...this.#marks]
   }
 
@@ -150,7 +150,7 @@ export class MarkTable implements Table {
     else this.#passing(() => this.#ports.keyValue.operate({ ...task, kind: KEY_COMMAND.put, end }))
   }
 
-  #set([map, mark]: NamedMark): void {
+  #set([map, mark]: NamedMapMark): void {
     this.#marks.set(map, mark)
     this.#ports.keyValue.guard = this.#guard
   }

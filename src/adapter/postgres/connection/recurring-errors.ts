@@ -19,7 +19,7 @@ interface Failing {
   readonly until: Millis
 }
 
-export class Troubles {
+export class RecurringErrors {
   /** Gets each failure of work that is in trouble. `isNew` is true once a minute for each error. */
   listener: ((error: TroupeError, isNew: boolean, lastsMs: Millis) => void) | undefined
   readonly #clock: Pick<Clock, 'now'>

@@ -13,7 +13,7 @@ const FIRST_RETRY_MS: Millis = 2000
 /** A backup that is further in the future has no known age. */
 const MOST_SKEW_MS: Millis = 60_000
 
-export class Timetable {
+export class BackupSchedule {
   readonly #clock: Clock
   readonly #everyMs: Millis
   readonly #target: string

@@ -25,7 +25,7 @@ export interface Member {
  *
  * Invariant: after `offerRoom`, members wait only if there is no room.
  */
-export class Allowance {
+export class CreditWindow {
   #members = 0
   #credit = 0
   #unsettled = 0

@@ -66,7 +66,7 @@ const LOOKS: Readonly<Record<string, Look>> = {
     }, CALL),
 }
 
-export class Sessions {
+export class ExpiringKeys {
   readonly lives: Life[] = []
   readonly watches: Watched[] = []
   /** The watch that runs now, for each map. */

@@ -1,15 +1,15 @@
 /** Gives parts of an application their own `Date`, `Math.random` and `crypto.randomUUID` while a simulation runs. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Ambience } from '../../testing/workflow/ports.ts'
+import type { FakeGlobals } from '../../testing/workflow/ports.ts'
 import { uuidOf } from '../../testing/workflow/probe.ts'
 
-export const AMBIENCE: AsyncLocalStorage<Ambience> = new AsyncLocalStorage()
+export const FAKE_GLOBALS: AsyncLocalStorage<FakeGlobals> = new AsyncLocalStorage()
 let users = 0
 let restores: (() => void)[] = []
 
-/** Replaces the globals until all simulations have ended. Code without an ambience gets the values of the originals. */
-export async function withAmbiences<Result>(simulate: () => Promise<Result>): Promise<Result> {
+/** Replaces the globals until all simulations have ended. Code without fake globals gets the values of the originals. */
+export async function withFakeGlobals<Result>(simulate: () => Promise<Result>): Promise<Result> {
   if (users++ === 0) restores = replaceGlobals()
   try {
     return await simulate()
@@ -21,19 +21,19 @@ export async function withAmbiences<Result>(simulate: () => Promise<Result>): Pr
 function replaceGlobals(): (() => void)[] {
   const { Date: calendar, crypto: ids } = globalThis
   const [random, uuid] = [Math.random, ids.randomUUID.bind(ids)]
-  const now = (): number => AMBIENCE.getStore()?.now('Date.now()') ?? calendar.now()
+  const now = (): number => FAKE_GLOBALS.getStore()?.now('Date.now()') ?? calendar.now()
   const date = new Proxy(calendar, {
     get: (target, name): unknown => (name === 'now' ? now : Reflect.get(target, name)),
     construct: (target, given: unknown[], made): object => {
-      const time = given.length === 0 ? AMBIENCE.getStore()?.now('new Date()') : undefined
+      const time = given.length === 0 ? FAKE_GLOBALS.getStore()?.now('new Date()') : undefined
       return Reflect.construct(target, time === undefined ? given : [time], made) as object
     },
   })
   return [
     replace(globalThis, 'Date', date),
-    replace(Math, 'random', () => AMBIENCE.getStore()?.random('Math.random()').next() ?? random()),
+    replace(Math, 'random', () => FAKE_GLOBALS.getStore()?.random('Math.random()').next() ?? random()),
     replace(ids, 'randomUUID', () => {
-      const source = AMBIENCE.getStore()?.random('crypto.randomUUID()')
+      const source = FAKE_GLOBALS.getStore()?.random('crypto.randomUUID()')
       return source === undefined ? uuid() : uuidOf(source)
     }),
   ]

@@ -1,6 +1,6 @@
 /**
- * Writes and reads values in engines that other programs use too. A header marks the values that Troupe has encoded.
- * Version 0.2.0 left most of them unmarked, so an unmarked value is Troupe's if it is a whole encoded value.
+ * Writes and reads values in engines that other programs use too. A header tags the values that Troupe has encoded.
+ * Version 0.2.0 left most of them untagged, so an untagged value is Troupe's if it is a whole encoded value.
  */
 
 import { Buffer } from 'node:buffer'
@@ -12,10 +12,10 @@ const [BYTES, MESSAGE_PACK, TABLE] = [0, 1, 2]
 /** The second byte of a table, which is an array of two items in MessagePack. */
 const PAIR = 0x92
 
-/** `bytes` marks a `Uint8Array`, and `payload` an encoded value. JSON has no mark. */
-export type Mark = 'bytes' | 'payload' | ''
+/** `bytes` tags a `Uint8Array`, and `payload` an encoded value. JSON has no tag. */
+export type ValueTag = 'bytes' | 'payload' | ''
 
-export class MarkedValues {
+export class TaggedValues {
   readonly #isJson: boolean
   readonly #json = new JsonValues()
   readonly #codec = new ValueCodec()
@@ -25,25 +25,25 @@ export class MarkedValues {
     this.#isJson = codec === 'json'
   }
 
-  write(payload: Uint8Array): { readonly value: Uint8Array; readonly mark: Mark } {
+  write(payload: Uint8Array): { readonly value: Uint8Array; readonly tag: ValueTag } {
     const [format] = payload
-    if (format === BYTES) return { value: payload.subarray(1), mark: 'bytes' }
+    if (format === BYTES) return { value: payload.subarray(1), tag: 'bytes' }
     const isJson = this.#isJson && (format === MESSAGE_PACK || format === TABLE)
-    return isJson ? { value: this.#json.toJson(payload), mark: '' } : { value: payload, mark: 'payload' }
+    return isJson ? { value: this.#json.toJson(payload), tag: '' } : { value: payload, tag: 'payload' }
   }
 
   /** Returns the encoded value. */
-  read(value: Uint8Array, mark: Mark): Uint8Array {
-    if (mark === 'payload') return value
-    return mark === 'bytes' ? this.#json.fromBytes(value) : this.#json.fromJson(value)
+  read(value: Uint8Array, tag: ValueTag): Uint8Array {
+    if (tag === 'payload') return value
+    return tag === 'bytes' ? this.#json.fromBytes(value) : this.#json.fromJson(value)
   }
 
   /**
-   * Returns the mark that a value has or deserves.
+   * Returns the tag that a value has or deserves.
    *
    * @param isForeign whether the message shows that another program than Troupe has sent or copied it
    */
-  markOf(value: Uint8Array, header: string | undefined, isForeign: boolean): Mark {
+  tagOf(value: Uint8Array, header: string | undefined, isForeign: boolean): ValueTag {
     if (header === 'bytes' || header === 'payload') return header
     const [format] = value
     if (format !== MESSAGE_PACK && format !== TABLE) return ''

@@ -10,7 +10,7 @@ export interface CreditHolder {
   grant(credit: number): void
 }
 
-export class Allowance {
+export class CreditPool {
   readonly #members = new Set<CreditHolder>()
   credit = 0
   unsettled = 0

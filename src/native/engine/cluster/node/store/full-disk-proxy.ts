@@ -19,7 +19,7 @@ import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { PartPorts } from '../shared/context.ts'
 
-interface DetourParts {
+interface ProxyParts {
   readonly transport: Transport
   readonly groups: Groups
   readonly readiness: Readiness
@@ -32,16 +32,16 @@ const LOST = refusal('OUTCOME_UNKNOWN', `${PASSED_ON} has not answered: read the
 const CONGESTED = refusal('OVERLOADED', `${PASSED_ON} is busy: slow down and try again`)
 const ASIDE = refusal('UNREACHABLE', 'this node misses changes, because its disk is full: watch again')
 
-export class Detour {
+export class FullDiskProxy {
   readonly #ports: PartPorts
-  readonly #parts: DetourParts
+  readonly #parts: ProxyParts
   #node: NodeId | undefined
   /** When this node last left out changes of others; undefined once it has got them. */
   #missedAt: Millis | undefined
   /** The keys with writes under way. Their next writes go to the same node, to stay in order (decision 59). */
   readonly #pipelines = new Map<string, { readonly node: NodeId; writes: number }>()
 
-  constructor(ports: PartPorts, parts: DetourParts) {
+  constructor(ports: PartPorts, parts: ProxyParts) {
     this.#ports = ports
     this.#parts = parts
   }

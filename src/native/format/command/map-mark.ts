@@ -33,22 +33,22 @@ export const BARRED: Readonly<Record<'converted' | 'filling', number>> = {
 
 const STATES: readonly MapMark['state'][] = ['open', 'filling', 'frozen', 'converted']
 
-export type NamedMark = readonly [map: string, mark: MapMark]
+export type NamedMapMark = readonly [map: string, mark: MapMark]
 
-export function writeMark(writer: ByteWriter, [map, { state, step }]: NamedMark): void {
+export function writeMark(writer: ByteWriter, [map, { state, step }]: NamedMapMark): void {
   writer.text(map)
   writer.u8(STATES.indexOf(state))
   writer.u53(step)
 }
 
-export function marksCommand(marks: readonly NamedMark[]): Uint8Array {
+export function marksCommand(marks: readonly NamedMapMark[]): Uint8Array {
   return anonymousCommand(MARK_COMMAND.mark, (writer) => {
     for (const mark of marks) writeMark(writer, mark)
   })
 }
 
-export function readMarks(reader: ByteReader, end: number): readonly NamedMark[] {
-  const marks: NamedMark[] = []
+export function readMarks(reader: ByteReader, end: number): readonly NamedMapMark[] {
+  const marks: NamedMapMark[] = []
   while (reader.at < end) {
     const map = reader.text(KEY_LIMIT_BYTES)
     const state = STATES[reader.u8()]

@@ -15,11 +15,11 @@ const HASTE = 2
 const BYTES_OF_MS = 8 * 1024
 
 /**
- * A write passes through several turns of each node, and waits for a portion in each of them. So a portion takes only a
+ * A write passes through several turns of each node, and waits for a slice in each of them. So a slice takes only a
  * part of the time that the rest of its turn took. A busy node also pauses once the snapshot keeps up with the log, so
- * that the cost is spread evenly. An idle node has short turns, and writes small portions without a pause.
+ * that the cost is spread evenly. An idle node has short turns, and writes small slices without a pause.
  */
-export class Portions {
+export class TimeSlices {
   /** How many bytes of snapshots each byte of the log causes. */
   readonly bytesOfLogged: number
   readonly #clock: Clock
@@ -44,7 +44,7 @@ export class Portions {
 
   /**
    * @param bytes how much of the snapshot is written
-   * @param logged the size of the node's log, in which each read counts as a byte. The first portion may pass 0; the
+   * @param logged the size of the node's log, in which each read counts as a byte. The first slice may pass 0; the
    * second then counts the node as busy.
    */
   begin(bytes: number, logged: number): void {
@@ -70,15 +70,15 @@ export class Portions {
     return most - before
   }
 
-  /** Whether the present portion has room for more. */
+  /** Whether the present slice has room for more. */
   goesOn(bytes: number): boolean {
     this.#endedAt = this.#clock.now()
     return bytes < this.#allowed && (bytes - this.#begunWith < LEAST_BYTES || this.#endedAt < this.#until)
   }
 
-  /** Runs the next portion in the next turn, or after a pause. */
-  plan(bytes: number, portion: () => void): void {
-    if (bytes < this.#allowed || this.#endedAt >= this.#busyUntil) this.#scheduler.defer(portion)
-    else this.#scheduler.at(this.#endedAt + PAUSE_MS, portion)
+  /** Runs the next slice in the next turn, or after a pause. */
+  plan(bytes: number, slice: () => void): void {
+    if (bytes < this.#allowed || this.#endedAt >= this.#busyUntil) this.#scheduler.defer(slice)
+    else this.#scheduler.at(this.#endedAt + PAUSE_MS, slice)
   }
 }
