@@ -8,7 +8,7 @@ interface Email {
   readonly text: string
 }
 
-const emails = defineQueue<Email>('emails', { maxAttempts: 3, retry: fixedDelay(20) })
+const emails = defineQueue<Email>('emails', { maxAttempts: 3, retry: fixedDelay('20ms') })
 
 const troupe = await open()
 const queue = troupe.queue(emails)

@@ -7,7 +7,7 @@ interface OrderEvent {
   readonly type: 'placed' | 'paid' | 'shipped'
 }
 
-const events = defineTopic<OrderEvent>('orders', { partitions: 4, retention: { age: 30 * 86_400_000 } })
+const events = defineTopic<OrderEvent>('orders', { partitions: 4, retention: '30d' })
 const prices = defineTopic<number>('prices', { compact: true })
 
 const troupe = await open()

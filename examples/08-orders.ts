@@ -15,7 +15,7 @@ interface Invoice {
   readonly total: number
 }
 
-const orders = defineQueue<Order>('orders', { maxAttempts: 2, retry: fixedDelay(20) })
+const orders = defineQueue<Order>('orders', { maxAttempts: 2, retry: fixedDelay('20ms') })
 const totals = defineMap<number>('totals')
 const invoices = defineQueue<Invoice>('invoices')
 

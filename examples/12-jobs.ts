@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineQueue, open } from 'troupe'
 
-const pages = defineQueue<string>('pages', { attemptTimeout: 300, maxAttempts: 1 })
+const pages = defineQueue<string>('pages', { attemptTimeout: '300ms', maxAttempts: 1 })
 const books = defineQueue<string>('books')
 const films = defineQueue<string>('films')
 

@@ -27,7 +27,7 @@ const parcel = defineEntity('parcel', {
   state: () => ({ isShipped: false }),
   handlers: {
     ship: (self) => {
-      if (!self.state.isShipped) self.setTimer('arrive', { delay: 300 })
+      if (!self.state.isShipped) self.setTimer('arrive', { delay: '300ms' })
       self.state.isShipped = true
     },
     arrive: (self) => self.publish(deliveries, self.id, { key: self.id }),
@@ -36,12 +36,12 @@ const parcel = defineEntity('parcel', {
 
 const fulfil = defineWorkflow('fulfil', async (run, order: string) => {
   await run.step('pack', async ({ get, set }) => set(packed, order, ((await get(packed, order)) ?? 0) + 1))
-  await run.sleep(300)
+  await run.sleep('300ms')
   await run.step('ship', async (): Promise<void> => (await opened).entity(parcel, order).ship())
 })
 
 const { DATABASE_URL, KAFKA_BROKERS, ORDERS = '20' } = process.env
-const program = { entities: [parcel], workflows: [fulfil], waitForClusterMs: 600_000 }
+const program = { entities: [parcel], workflows: [fulfil], waitForCluster: '10m' }
 const drivers = KAFKA_BROKERS === undefined ? {} : { drivers: { topics: kafka({ brokers: KAFKA_BROKERS }) } }
 const opened =
   DATABASE_URL === undefined ? open(program) : open({ ...program, driver: postgres(DATABASE_URL), ...drivers })
@@ -49,7 +49,7 @@ const troupe = await opened
 
 troupe.queue(orders).work(({ value }, { emit }) => emit(fulfil.queue, value, { key: value }))
 
-await troupe.schedule(reports, 'beat', { every: 1000 }, { value: 'short' })
+await troupe.schedule(reports, 'beat', { every: '1s' }, { value: 'short' })
 troupe.queue(reports).work(async ({ headers }, { set }) => {
   const firing = headers['troupe-firing'] ?? ''
   set(reported, firing, ((await troupe.map(reported).get(firing))?.value ?? 0) + 1)
@@ -77,7 +77,7 @@ function place(): Promise<number> {
       t.emit(orders, `order-${count + 1}`)
       return count + 1
     },
-    { timeout: 60_000 },
+    { timeout: '1m' },
   )
 }
 

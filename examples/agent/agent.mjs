@@ -4,7 +4,6 @@ import { defineUpdate, defineWorkflow } from 'troupe'
 import { complete } from './model.mjs'
 
 const MOST_TURNS = 10
-const DAY = 86_400_000
 
 /** @type {Record<import('./model.mjs').Tool, (context: import('troupe').StepContext) => string>} */
 const tools = {
@@ -56,7 +55,7 @@ function approvals(run) {
   return async (tool, turn) => {
     open.add(turn)
     await run.step('ask', ({ write }) => write({ text: `May the agent use the tool ${tool}?`, turn }))
-    await run.until(() => !open.has(turn), { timeout: DAY })
+    await run.until(() => !open.has(turn), { timeout: '1d' })
     open.delete(turn)
     return approved.has(turn)
   }

@@ -7,8 +7,6 @@
 import { defineEntity } from 'troupe'
 import { fulfilment, orders } from './order.mjs'
 
-const WEEK = 7 * 86_400_000
-
 export const cart = defineEntity('cart', {
   state: () => ({ lines: /** @type {Record<string, z.infer<typeof Line>>} */ ({}) }),
   handlers: {
@@ -16,7 +14,7 @@ export const cart = defineEntity('cart', {
     put: (self, product, quantity) => {
       if (quantity === 0) delete self.state.lines[product.sku]
       else self.state.lines[product.sku] = { ...product, quantity }
-      self.setTimer('abandon', { delay: WEEK })
+      self.setTimer('abandon', { delay: '7d' })
     },
 
     /** One commit stores the order, starts its workflow and empties the cart. So a second click orders nothing. */

@@ -11,7 +11,7 @@ export const Product = z.object({ sku: z.string(), name: z.string(), note: z.str
 /** The stock of a product that nobody has bought yet. */
 export const FULL_SHELF = 20
 export const stock = defineMap('stock', { schema: z.int() })
-const catalogue = defineMap('catalogue', { schema: z.array(Product), ttl: 60_000, cache: true })
+const catalogue = defineMap('catalogue', { schema: z.array(Product), ttl: '1m', cache: true })
 
 /**
  * One replica asks the supplier, at most once a minute. All replicas then answer from their own memory.

@@ -41,7 +41,7 @@ export const fulfilment = defineWorkflow(
       await tell('Paying')
       await run.step('charge', ({ idempotencyKey }) => charge(order.cents, idempotencyKey), { retry, undo: refund })
       await tell('Packing')
-      await run.sleep(2000)
+      await run.sleep('2s')
       await run.step('book', ({ set }) => set(sales, `${new Date().toISOString()} ${order.id}`, order.cents))
       await tell('Shipped')
     } catch (error) {

@@ -6,7 +6,7 @@ import * as z from 'zod'
 const DAY = 86_400_000
 
 /** The cents of each sale. Its key begins with its time, so a range of keys is a range of time. */
-export const sales = defineMap('sales', { schema: z.int(), ttl: 30 * DAY })
+export const sales = defineMap('sales', { schema: z.int(), ttl: '30d' })
 const reports = defineMap('reports')
 const dueReports = defineQueue('reports')
 

@@ -15,7 +15,7 @@ import { routes } from './routes.mjs'
 
 const { HOST = '127.0.0.1', PORT = '3000', SESSION_SECRET = '', TROUPE_NODE = 'the shop' } = process.env
 
-const troupe = await open({ entities: [cart], workflows: [fulfilment], waitForClusterMs: 60_000 })
+const troupe = await open({ entities: [cart], workflows: [fulfilment], waitForCluster: '1m' })
 handleSignals(troupe)
 
 const app = Fastify({ logger: { level: 'error' } })

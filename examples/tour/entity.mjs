@@ -9,7 +9,7 @@ const cart = defineEntity('cart', {
     add: (self, /** @type {string} */ item) => {
       self.state.items.push(item)
       self.state.isReminded = false
-      self.setTimer('remind', { delay: 3_000 })
+      self.setTimer('remind', { delay: '3s' })
     },
     remind: (self) => {
       self.state.isReminded = true
@@ -20,7 +20,7 @@ const cart = defineEntity('cart', {
 
 const [item] = process.argv.slice(2)
 const troupe = await open({ entities: [cart] })
-const anns = troupe.entity(cart, 'ann').with({ timeout: 60_000 })
+const anns = troupe.entity(cart, 'ann').with({ timeout: '1m' })
 
 if (item !== undefined) {
   await anns.add(item)

@@ -12,12 +12,12 @@ import { promisify } from 'node:util'
  */
 export async function runningNodes(troupe) {
   for (;;) {
-    const { cluster, members } = await troupe.cluster.status({ timeout: 60_000 })
+    const { cluster, members } = await troupe.cluster.status({ timeout: '1m' })
     // The pids of any other cluster may be those of another machine.
     if (cluster !== 'dev' || !members.every(({ address }) => address.startsWith('127.0.0.1:'))) {
       throw new Error('set TROUPE_CONNECT to the addresses that `npm start` prints')
     }
-    const reports = await troupe.cluster.nodes({ timeout: 60_000 })
+    const reports = await troupe.cluster.nodes({ timeout: '1m' })
     const nodes = reports.flatMap(({ node, facts }) => (facts === undefined ? [] : [{ node, pid: facts.pid }]))
     if (nodes.length === members.length && members.every(({ state }) => state === 'up')) return nodes
     await sleep(100)

@@ -11,7 +11,7 @@ const nodes = await runningNodes(troupe)
 const leader = await leaderOf('counts', 'total')
 
 for (let step = 1; step <= 200; step++) {
-  const increment = counts.update('total', (total) => Number(total) + 1, { timeout: 60_000 })
+  const increment = counts.update('total', (total) => Number(total) + 1, { timeout: '1m' })
   if (step === 100) nodes.filter(({ node }) => node === leader).forEach(kill)
   await increment
 }

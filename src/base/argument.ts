@@ -70,32 +70,15 @@ function shownText(given: string): string {
 
 /**
  * Throws `INVALID_ARGUMENT` if an option is not in `known`. `what` names the function that takes the options. Allocates
- * nothing.
+ * nothing. The name `former` passes too, but no hint shows it.
  */
-export function refuseUnknownOptions(what: string, options: object, known: ReadonlySet<string>): void {
+export function refuseUnknownOptions(what: string, options: object, known: ReadonlySet<string>, former?: string): void {
   if (typeof options !== 'object' || options === null) {
     throw badArgument(`the options of ${what}`, 'an object', options)
   }
   for (const name in options) {
-    if (!known.has(name)) throw invalidArgument(unknownName(`${what} has no option`, name, known))
+    if (!known.has(name) && name !== former) throw invalidArgument(unknownName(`${what} has no option`, name, known))
   }
-}
-
-export function checkDuration(name: string, value: Millis, least: Millis = 0): void {
-  if (!isDuration(value, least)) throw badArgument(name, durationRule(least), value)
-}
-
-export function checkDurationOrInfinity(name: string, value: Millis, least: Millis = 0): void {
-  if (value === Number.POSITIVE_INFINITY || isDuration(value, least)) return
-  throw badArgument(name, `${durationRule(least)}, or Infinity`, value)
-}
-
-function isDuration(value: Millis, least: Millis): boolean {
-  return typeof value === 'number' && value >= least && value <= LONGEST_MS
-}
-
-function durationRule(least: Millis): string {
-  return `a number of milliseconds from ${least} to ${LONGEST_MS} (139 years)`
 }
 
 export function checkTime(name: string, value: WallMillis): void {

@@ -41,7 +41,7 @@ export type { AgentCalls, AgentDefinition } from '../api/actor/task/agent.ts'
 export { defineAgent } from '../api/actor/task/agent.ts'
 export type { TaskCalls, TaskDefinition } from '../api/actor/task/task.ts'
 export { defineTask } from '../api/actor/task/task.ts'
-export type { CacheOptions } from '../api/data/cache/cache-options.ts'
+export type { CacheLimits, CacheOptions } from '../api/data/cache/cache-options.ts'
 export { crdt } from '../api/data/crdt/catalogue.ts'
 export type {
   CounterDraft,
@@ -114,7 +114,13 @@ export type {
   Versioned,
 } from '../api/data/map/map.ts'
 export { defineMap } from '../api/data/map/map.ts'
-export type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from '../api/data/map/map-options.ts'
+export type {
+  LeaderWriteOptions,
+  MapReadOptions,
+  MapWriteOptions,
+  ReceiptOption,
+  WithReceipt,
+} from '../api/data/map/map-options.ts'
 export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from '../api/data/map/paxos-map.ts'
 export type { RateLimiter, RateLimitOptions, TakeOptions } from '../api/data/rate-limit.ts'
 export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from '../api/data/schema.ts'
@@ -148,6 +154,7 @@ export type {
   FinishedMessage,
   HistoryLimits,
   HistoryOptions,
+  HistoryRules,
   QueueEvent,
   QueueEventDetails,
   QueueEventOptions,
@@ -168,6 +175,7 @@ export type {
   QueueDefinition,
   QueueMessage,
   QueueOptions,
+  QueueRate,
   QueueResultOptions,
   QueueSchemaOptions,
   RateLimit,
@@ -288,6 +296,7 @@ export type {
   WorkflowOptions,
   WorkflowRun,
 } from '../api/workflow/definition/workflow.ts'
+export type { Duration } from '../base/duration.ts'
 export type { CodedError, ErrorCode, ErrorDetails, IfAnyError, Outcome } from '../base/error.ts'
 export { isTroupeError, TroupeError } from '../base/error.ts'
 export type { DetailsByCode } from '../base/error-details.ts'

@@ -88,7 +88,7 @@ export class FirstContact {
       // Prefer the answer of a node that refuses: it says more than a node that does not answer.
       const refusal = errors.find((error) => !isTroupeError(error, 'UNREACHABLE'))
       if (refusal !== undefined) throw refusal
-      const message = `${absent}: check that one is running, or wait for it with \`waitForClusterMs\``
+      const message = `${absent}: check that one is running, or wait for it with \`waitForCluster\``
       throw new TroupeError('UNREACHABLE', message, { details: { addresses }, cause: errors[0] })
     }
   }
@@ -111,8 +111,8 @@ export class FirstContact {
     const missing = await this.#missing(status)
     throw new TroupeError(
       'NO_QUORUM',
-      `the cluster takes no writes after ${this.#settings.waitForClusterMs} ms: ${describe(missing, status)}. ` +
-        'Start the missing nodes, repair the network, or raise `waitForClusterMs`.',
+      `the cluster takes no writes after ${this.#settings.waitForCluster} ms: ${describe(missing, status)}. ` +
+        'Start the missing nodes, repair the network, or raise `waitForCluster`.',
       { details: { missing } },
     )
   }
@@ -139,8 +139,8 @@ export class FirstContact {
       if (bar?.state !== 'filling') return
       const reason = `\`troupe migrate\` is moving the data here from ${bar.other}`
       if (!this.#isWaiting) {
-        const remedy = 'let it switch, or raise `waitForClusterMs`'
-        throw new TroupeError('OVERLOADED', `after ${this.#settings.waitForClusterMs} ms, ${reason}: ${remedy}`)
+        const remedy = 'let it switch, or raise `waitForCluster`'
+        throw new TroupeError('OVERLOADED', `after ${this.#settings.waitForCluster} ms, ${reason}: ${remedy}`)
       }
       await this.#pause(async () => `${reason}. Let it switch`)
     }
@@ -151,15 +151,15 @@ export class FirstContact {
   }
 
   get #isWaiting(): boolean {
-    return this.#waited < this.#settings.waitForClusterMs
+    return this.#waited < this.#settings.waitForCluster
   }
 
   async #pause(reason: () => Promise<string>): Promise<void> {
     if (this.isCancelled) throw closed()
     if (this.#waited > this.#noticeAt) {
       this.#noticeAt = this.#waited + NOTICE_MS
-      const { waitForClusterMs: limit } = this.#settings
-      const end = Number.isFinite(limit) ? ` Otherwise \`waitForClusterMs\` ends the wait after ${limit} ms.` : ''
+      const { waitForCluster: limit } = this.#settings
+      const end = Number.isFinite(limit) ? ` Otherwise \`waitForCluster\` ends the wait after ${limit} ms.` : ''
       this.#tell('NO_QUORUM', `the cluster: ${await reason()}.${end}`)
     }
     await sleep(PAUSE_MS * (0.5 + Math.random()))

@@ -87,7 +87,7 @@ export interface OpenHooks {
  * If `open` rejects, it has changed nothing, and the error names the option and the remedy. Its code is usually `INVALID_ARGUMENT`,
  * `ADDRESS_INVALID`, `ADDRESS_IN_USE`, `INSECURE`, `DIRECTORY_UNUSABLE`, `DIRECTORY_IN_USE`, `WRONG_CLUSTER`,
  * `UNAUTHENTICATED`, `VERSION_SKEW`, `DATA_DAMAGED`, `UNREACHABLE` or, with another engine, `UNSUPPORTED`. After
- * `waitForClusterMs` it is `NO_QUORUM`, and the node may have written to its directory.
+ * `waitForCluster` it is `NO_QUORUM`, and the node may have written to its directory.
  *
  * @example
  * await using troupe = await open({ dataDir: './data' })
@@ -199,7 +199,7 @@ function engineStart(settings: Settings, log: ProcessLog, hooks: OpenHooks): Sta
     },
     finish: async (troupe) => {
       await own.finish?.(troupe)
-      if (settings.waitForClusterMs > 0) await contact.writable(troupe)
+      if (settings.waitForCluster > 0) await contact.writable(troupe)
       else if (settings.backup?.restores === true && settings.join.length === 0) await contact.restored(troupe)
     },
     cancel: () => {
@@ -435,7 +435,7 @@ function driverStart(driver: FacetDriver, settings: Settings, log: ProcessLog): 
   return {
     connect: async () => {
       await contact.engine(driver)
-      if (settings.waitForClusterMs > 0) await contact.filled(() => barOf({ members: [] }, driver.migration, {}))
+      if (settings.waitForCluster > 0) await contact.filled(() => barOf({ members: [] }, driver.migration, {}))
     },
     create,
     finish: async () => telemetry?.announce(),

@@ -4,23 +4,20 @@ import { performance } from 'node:perf_hooks'
 import { setTimeout } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Troupe } from '../api/runtime/troupe.ts'
-import { badArgument, checkDuration, checkFunction } from '../base/argument.ts'
+import { badArgument, checkFunction } from '../base/argument.ts'
+import { checkedDuration, type Duration } from '../base/duration.ts'
 import { DEFAULT_DRAIN_MS, LONGEST_TIMER_MS, type Millis } from '../base/time.ts'
 import { processWide } from './system/process-wide.ts'
 
 /** Options of `handleSignals`. */
 export interface SignalOptions {
+  /** The time for the whole shutdown; default `'25s'`, which fits the 30 s that supervisors usually allow. */
+  readonly timeout?: Duration
   /**
-   * The time for the whole shutdown in milliseconds; default 25,000, which fits the 30 s that supervisors usually
-   * allow.
+   * How long health checks fail before anything else happens, so that load balancers send no more requests. Default
+   * `'5s'`, or nothing if nobody has asked for the health within the last minute. At most a quarter of `timeout`.
    */
-  readonly timeout?: Millis
-  /**
-   * How long health checks fail before anything else happens, in milliseconds, so that load balancers send no more
-   * requests. Default 5,000, or nothing if nobody has asked for the health within the last minute. At most a quarter of
-   * `timeout`.
-   */
-  readonly notice?: Millis
+  readonly notice?: Duration
   /**
    * A function that is called after this notice, while the Troupe still works, and awaited for at most half of
    * `timeout`: close a server here whose requests use the Troupe.
@@ -52,13 +49,13 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGBREAK'] as const
 export function handleSignals(troupe: Pick<Troupe, 'retire' | 'drain'>, options: SignalOptions = {}): () => void {
   const { timeout = DEFAULT_DRAIN_MS, before = () => undefined, notice = NOTICE_MS } = options
   if (typeof troupe?.drain !== 'function') throw badArgument('troupe', 'the result of `await open()`', troupe)
-  checkDuration('timeout', timeout)
+  const timeoutMs = checkedDuration('timeout', timeout)
   checkFunction('before', before)
-  checkDuration('notice', notice)
+  const noticeMs = checkedDuration('notice', notice)
   const handlers = processWide('signals', () => new SignalHandlers())
   return handlers.add({
-    timeout,
-    run: () => shutDown(troupe, { timeout, before, notice: Math.min(notice, timeout / 4) }),
+    timeout: timeoutMs,
+    run: () => shutDown(troupe, { timeout: timeoutMs, before, notice: Math.min(noticeMs, timeoutMs / 4) }),
   })
 }
 
@@ -119,7 +116,7 @@ class SignalHandlers {
 
 async function shutDown(
   troupe: Parameters<typeof handleSignals>[0],
-  { timeout, before, notice }: Required<SignalOptions>,
+  { timeout, before, notice }: Required<SignalOptions> & Readonly<Record<'timeout' | 'notice', Millis>>,
 ): Promise<void> {
   const end = performance.now() + timeout
   const left = (): Millis => Math.max(0, end - performance.now())

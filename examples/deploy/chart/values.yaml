@@ -10,7 +10,8 @@ roles: automatic
 # From 3 to 64. With autoscaling, this is the least number.
 replicas: 3
 # How long a pod may be away before others take over its data. A restart waits for its image, volume and name.
-takeOverAfterMs: 120000
+# One number with a unit, from 10s to 30d.
+takeOverAfter: 2m
 autoscaling:
   enabled: false
   maxReplicas: 7
@@ -50,8 +51,9 @@ backup:
   # A PersistentVolumeClaim with the access mode ReadWriteMany.
   claimName: ""
   every: 1h
-  # A number of backups, or a duration such as 7d.
-  keep: 24
+  # How long backups are kept, such as 7d, and how many at most. Without either, the latest 24 stay.
+  retention: ""
+  maxBackups: 0
   # automatic: a new cluster restores the newest backup before it serves.
   restore: manual
   # A Secret whose key `age.key` has a file of `age-keygen`, which encrypts the backups.

@@ -2,6 +2,7 @@
 
 import type { ConnectionOptions } from 'node:tls'
 import { badArgument, checkChoice, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedWholeDuration, type Duration } from '../../base/duration.ts'
 import type { Millis } from '../../base/time.ts'
 import type {
   BrokerLack,
@@ -52,10 +53,10 @@ export interface KafkaOptions {
    */
   readonly minInSyncReplicas?: number
   /**
-   * After how many milliseconds without a sign of life a consumer group gives the partitions of a member to others.
-   * Default 6000, the least that brokers accept by default.
+   * After how long without a sign of life a consumer group gives the partitions of a member to others. Default `'6s'`,
+   * the least that brokers accept by default.
    */
-  readonly sessionTimeout?: Millis
+  readonly sessionTimeout?: Duration
   /**
    * Decompresses records that other programs have compressed with zstd, such as `decompress` of the package `fzstd`. Node
    * 22.15 and later need no such function.
@@ -116,7 +117,7 @@ export function kafka(options: KafkaOptions): KafkaDriver | KafkaQueueDriver {
   const { clientId = 'troupe', codec = 'troupe', minInSyncReplicas = 2, sessionTimeout = 6000 } = options
   checkChoice('codec', codec, ['troupe', 'json'])
   checkInteger('minInSyncReplicas', minInSyncReplicas, 1)
-  checkInteger('sessionTimeout', sessionTimeout, 1000)
+  const sessionMs = checkedWholeDuration('sessionTimeout', sessionTimeout, 1000)
   if (options.replicas !== undefined) checkInteger('replicas', options.replicas, 1)
   checkLogin(options.login)
   const cluster = new KafkaCluster(addressesOf(options.brokers), { clientId, tls: options.tls, login: options.login })
@@ -124,7 +125,7 @@ export function kafka(options: KafkaOptions): KafkaDriver | KafkaQueueDriver {
   const catalog = new TopicCatalog(cluster, replication)
   const publisher = new KafkaPublisher(cluster, catalog)
   const reading = { cluster, format: new RecordFormat(codec), decompressors: options }
-  const parts = { ...reading, catalog, publisher, sessionMs: sessionTimeout }
+  const parts = { ...reading, catalog, publisher, sessionMs }
   const topics = new KafkaTopics(parts)
   if (options.queues !== undefined) checkInteger('queues.partitions', options.queues.partitions, 1)
   const queues = options.queues === undefined ? undefined : new KafkaQueues(parts, options.queues)

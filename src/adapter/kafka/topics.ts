@@ -41,7 +41,7 @@ export class KafkaTopics implements Topics {
   subscribe(topic: NamedTopic, options: SubscribeOptions): AsyncIterable<RecordBatch> {
     if (options.expires !== undefined) {
       const message =
-        'Kafka has one time for the offsets of all groups: set `offsets.retention.minutes` there, and leave out `expires`'
+        'Kafka has one time for the offsets of all groups: set `offsets.retention.minutes` there, and leave out `retention`'
       throw new TroupeError('UNSUPPORTED', message)
     }
     return {

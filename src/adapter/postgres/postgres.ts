@@ -1,7 +1,9 @@
 /** Provides `postgres()`, the driver for PostgreSQL. */
 
 import type { ConnectionOptions } from 'node:tls'
-import { checkChoice, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkChoice, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
+import { eitherName } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Connection, ConnectOptions, Facets, Feature } from '../../contract/contract.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
@@ -63,7 +65,9 @@ export interface PostgresOptions {
    * use.
    */
   readonly codec?: 'json'
-  /** How long a watch can be away and resume without a gap, in milliseconds; default 1 hour. */
+  /** How long a watch can be away and resume without a gap; default 1 hour. */
+  readonly history?: { readonly retention?: Duration }
+  /** @deprecated Use `history.retention`. */
   readonly historyMs?: Millis
   /**
    * `'os'` accepts a server with `fsync = off`, where a power failure may lose or damage data; default `'disk'`. Neon
@@ -102,7 +106,7 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof PostgresOptions>([
   'connections',
   'schema',
   'codec',
-  'historyMs',
+  'history',
   'durability',
   'confirmReads',
 ])
@@ -119,13 +123,15 @@ const PREPARE_MS: Millis = 60_000
  * const troupe = await open({ driver: postgres('postgres://app@db.internal/shop', { password }) })
  */
 export function postgres(url: string, options: PostgresOptions = {}): PostgresDriver {
-  refuseUnknownOptions('postgres', options, OPTIONS)
-  const { schema = 'troupe', connections = 10, historyMs = HOUR_MS, codec, password, tls } = options
+  refuseUnknownOptions('postgres', options, OPTIONS, 'historyMs')
+  const { schema = 'troupe', connections = 10, history = {}, codec, password, tls } = options
   const { durability = 'disk', confirmReads = true } = options
   const address = addressOf(url, tls)
   checkSchema(schema)
   checkInteger('connections', connections, 2)
-  checkDuration('historyMs', historyMs, 1000)
+  refuseUnknownOptions('history', history, new Set(['retention']))
+  const retention = eitherName('history.retention', history.retention, 'historyMs', options.historyMs)
+  const historyMs = checkedDuration('history.retention', retention ?? HOUR_MS, 1000)
   checkChoice('codec', codec, ['json', undefined])
   checkChoice('durability', durability, ['disk', 'os'])
   checkChoice('confirmReads', confirmReads, [true, false])

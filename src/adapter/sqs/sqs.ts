@@ -1,6 +1,7 @@
 /** Provides `sqs()`, the driver for Amazon SQS. */
 
 import { badArgument, checkFlag, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
 import type { Millis } from '../../base/time.ts'
 import type { BrokerLack, Connection, FacetDriver, Facets } from '../../contract/contract.ts'
 import { BROKER_LACKS } from '../shared/queue/lacks.ts'
@@ -25,10 +26,10 @@ export interface SqsOptions extends SqsAccess {
    */
   readonly codec?: 'json'
   /**
-   * How long a request waits for messages, in milliseconds: whole seconds up to 20,000. Default 5000. A longer wait costs
-   * fewer requests; `close` can take as long.
+   * How long a request waits for messages: whole seconds up to `'20s'`. Default `'5s'`. A longer wait costs fewer
+   * requests; `close` can take as long.
    */
-  readonly wait?: Millis
+  readonly wait?: Duration
 }
 
 /** The facets that SQS supports, and the features that it lacks. */
@@ -58,16 +59,15 @@ export function sqs(options: SqsOptions = {}): SqsDriver {
   const { create = true, codec, wait = WAIT_MS, endpoint } = options
   checkFlag('create', create)
   if (codec !== undefined && codec !== 'json') throw badArgument('codec', "'json', or left out", codec)
-  if (!(Number.isInteger(wait / 1000) && wait >= 0 && wait <= LONGEST_WAIT_MS)) {
-    throw badArgument('wait', `whole seconds in milliseconds, from 0 to ${LONGEST_WAIT_MS}`, wait)
-  }
+  const waitMs = checkedDuration('wait', wait, 0, LONGEST_WAIT_MS)
+  if (waitMs % 1000 !== 0) throw badArgument('wait', "whole seconds, such as '5s' or 5000", wait)
   if (endpoint !== undefined && !/^https?:/.test(URL.canParse(endpoint) ? endpoint : '')) {
     throw badArgument('endpoint', "a URL such as 'http://127.0.0.1:4566'", endpoint)
   }
   const client = new SqsClient(options)
   const catalog = new SqsCatalog(client, create)
   const json = new JsonValues()
-  const queues = new SqsQueues({ client, catalog, json, sendsJson: codec === 'json', waitMs: wait })
+  const queues = new SqsQueues({ client, catalog, json, sendsJson: codec === 'json', waitMs })
   return {
     name: 'sqs',
     lacks: LACKS,

@@ -1,11 +1,13 @@
 /** Checks the options that calls of handles have in common. */
 
 import { badArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import { type Duration, millisOf } from '../../base/duration.ts'
 import type { TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Fence } from '../../contract/contract.ts'
 import { checkBound } from './key.ts'
 
-export type FencedCall = CallOptions & { readonly fence?: Fence }
+export type FencedCall<Time = Millis> = CallOptions<Time> & { readonly fence?: Fence }
 
 /** The default for omitted options of a call. Calls with this very object skip the checks. */
 export const NO_OPTIONS: Readonly<Record<string, never>> = Object.freeze({})
@@ -13,19 +15,27 @@ export const NO_OPTIONS: Readonly<Record<string, never>> = Object.freeze({})
 export const CALL_OPTIONS: ReadonlySet<string> = new Set(['signal', 'timeout'])
 export const FENCED_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'fence'])
 
+/** The options of a call after their check: `timeout` is in milliseconds. */
+export type Checked<Options> = Options & CallOptions
+
 /**
- * Checks the options of a call. Throws `INVALID_ARGUMENT` for unknown or malformed options, and the signal's reason if
- * it has aborted.
+ * Checks the options of a call, and copies them only if `timeout` is a text. Throws `INVALID_ARGUMENT` for unknown or
+ * malformed options, and the signal's reason if it has aborted.
  */
-export function checkCall(call: string, options: CallOptions, known: ReadonlySet<string>): void {
-  if (options === NO_OPTIONS) return
+export function checkedCall<Options extends CallOptions<Duration>>(
+  call: string,
+  options: Options,
+  known: ReadonlySet<string>,
+): Checked<Options> {
+  if (options === NO_OPTIONS) return options as Checked<Options>
   refuseUnknownOptions(call, options, known)
-  const { signal, timeout } = options
-  if (timeout !== undefined && !(typeof timeout === 'number' && timeout > 0)) {
-    throw badArgument('timeout', 'a number of milliseconds above 0, or Infinity', timeout)
-  }
+  const { signal, timeout: given } = options
+  const timeout = given === undefined ? undefined : millisOf(given)
+  if (timeout !== undefined && !(timeout > 0))
+    throw badArgument('timeout', "a duration above 0 (milliseconds, or a text such as '5s'), or Infinity", given)
   checkSignal(signal)
   signal?.throwIfAborted()
+  return (timeout === given ? options : { ...options, timeout }) as Checked<Options>
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {

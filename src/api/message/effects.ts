@@ -3,13 +3,15 @@
  * acknowledgement.
  */
 
-import { badArgument, checkDuration, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { messageOf } from '../../base/error.ts'
+import { renamed } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
 import { checkKeyOf, checkValue } from '../data/key.ts'
-import { checkExpiry, EXPIRY_OPTIONS, expiryOf, type Lifetime } from '../data/map/expiry.ts'
+import { checkedExpiry, EXPIRY_OPTIONS, expiryOf, type Lifetime } from '../data/map/expiry.ts'
 import type { MapDefinition } from '../data/map/map.ts'
 import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
@@ -19,7 +21,8 @@ import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
 import type { PublishOptions, TopicDefinition } from './topic.ts'
 
-const RESULT_OPTIONS: ReadonlySet<string> = new Set(['keep'])
+const RESULT_OPTIONS: ReadonlySet<string> = new Set(['retention'])
+const FORMER_NAMES = { keep: 'retention' }
 const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 /** How long the result of a request is kept at least, so that its caller can still read it. */
 const REQUESTED_KEEP_MS: Millis = 60_000
@@ -79,12 +82,16 @@ export class EffectBuffer {
     this.#add(message instanceof Promise ? message.then(effect) : effect(message))
   }
 
-  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input, options: ExpiryOptions): void {
+  set<Value, Input>(
+    map: MapDefinition<Value, Input>,
+    key: string,
+    value: Input,
+    options: ExpiryOptions<Duration>,
+  ): void {
     checkEntry(map, key)
     this.#parts.definitions?.use(map)
     refuseUnknownOptions('set', options, EXPIRY_OPTIONS)
-    checkExpiry(options)
-    const expiry = expiryOf(map, options, this.#parts.driver)
+    const expiry = expiryOf(map, checkedExpiry(options), this.#parts.driver)
     const { name, schema } = map
     checkValue(key, value)
     const codec = this.#codec.for(map)
@@ -118,10 +125,11 @@ export class EffectBuffer {
     this.#add(record instanceof Promise ? record.then(effect) : effect(record))
   }
 
-  result(queue: ValuesOption, value: unknown, options: { readonly keep?: Millis }): void {
+  result(queue: ValuesOption, value: unknown, given: { readonly retention?: Duration }): void {
+    const options = renamed(given, FORMER_NAMES)
     refuseUnknownOptions('result', options, RESULT_OPTIONS)
-    const { keep = RESULT_KEEP_MS } = options
-    checkDuration('keep', keep)
+    const { retention = RESULT_KEEP_MS } = options
+    const keep = checkedDuration('retention', retention)
     this.#result = { type: 'result', value: this.#storable(queue, value), keep }
   }
 

@@ -2,9 +2,9 @@
 
 import { badArgument, checkChoice, checkInteger, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { encodeHeaders, FLOW_HEADER, HEADERS_LIMIT_BYTES } from '../../base/binary/headers.ts'
+import type { Duration } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
 import { CHILDREN_LIMIT } from '../../base/limit.ts'
-import type { Millis } from '../../base/time.ts'
 import type { ValueCodec } from '../../base/value/codec.ts'
 import type { DeathReason, EndOfChild, Flows, IfDead, OutgoingChild, OutgoingFlow } from '../../contract/contract.ts'
 import { outlineHeader } from '../../contract/convention/flow.ts'
@@ -75,11 +75,11 @@ export function checkFlowName(name: string): void {
 
 export class ChildList implements FlowChildren {
   readonly #parts: Pick<MessageParts, 'codec' | 'clock'>
-  readonly #ttl: Millis | undefined
+  readonly #ttl: Duration | undefined
   readonly #children: Promise<OutgoingChild>[] = []
 
   /** @param ttl the time to live of the flow */
-  constructor(parts: Pick<MessageParts, 'codec' | 'clock'>, ttl: Millis | undefined) {
+  constructor(parts: Pick<MessageParts, 'codec' | 'clock'>, ttl: Duration | undefined) {
     this.#parts = parts
     this.#ttl = ttl
   }

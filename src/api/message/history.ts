@@ -1,6 +1,8 @@
 /** Declares the history and the events of a queue, and names the two topics that keep them. */
 
-import { badArgument, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
+import { renamed } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, NamedTopic } from '../../contract/contract.ts'
 import type { FailureRecord } from './failure-record.ts'
@@ -8,12 +10,21 @@ import type { FailureRecord } from './failure-record.ts'
 /** The bounds of a queue's history. The limit that is reached first counts, and the oldest entries go. */
 export interface HistoryLimits {
   /** The most finished messages, up to 1,000,000. Default 1,000. */
-  readonly count?: number
-  /** How long a finished message is kept, in milliseconds. Default 7 days. */
-  readonly age?: Millis
+  readonly maxMessages?: number
+  /** How long a finished message is kept. Default 7 days. */
+  readonly retention?: Duration
   /** The most bytes of all entries together. Default 64 MiB. */
+  readonly maxBytes?: number
+  /** @deprecated Use `maxMessages`. */
+  readonly count?: number
+  /** @deprecated Use `retention`. */
+  readonly age?: Millis
+  /** @deprecated Use `maxBytes`. */
   readonly bytes?: number
 }
+
+/** The option `history` with its defaults, as a definition has it. `age` is the retention in milliseconds. */
+export type HistoryRules = Readonly<Record<'count' | 'age' | 'bytes', number>>
 
 /** A message that is done, or has become a dead letter. */
 export interface FinishedMessage {
@@ -50,7 +61,7 @@ export interface FinishedMessage {
 }
 
 /** Options of `queue.history`. It yields the entries that match all given options. */
-export interface HistoryOptions extends CallOptions {
+export interface HistoryOptions extends CallOptions<Duration> {
   /** Only completed messages, or only dead letters. */
   readonly state?: FinishedMessage['state']
   /** The id of the message. */
@@ -111,30 +122,31 @@ export interface QueueEventOptions {
   readonly signal?: AbortSignal
 }
 
-const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['count', 'age', 'bytes'])
+const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['retention', 'maxMessages', 'maxBytes'])
+const FORMER_NAMES = { age: 'retention', count: 'maxMessages', bytes: 'maxBytes' }
 const MIB = 1024 * 1024
 /** One partition gives all records one order, so that one offset is a cursor. */
 const TOPIC = { partitions: 1, compact: false } as const
 const EVENT_RULES = { ...TOPIC, keepMs: 3_600_000, keepBytes: 16 * MIB, keepCount: 100_000 }
 
 /** Checks the option `history` of a queue, and fills in its defaults. */
-export function historyLimitsOf(given: boolean | HistoryLimits): Required<HistoryLimits> | false {
+export function historyLimitsOf(given: boolean | HistoryLimits): HistoryRules | false {
   if (given === false) return false
-  const limits = given === true ? {} : given
+  const limits = given === true ? {} : renamed(given, FORMER_NAMES)
   if (typeof limits !== 'object' || limits === null)
-    throw badArgument('history', 'true, false or an object such as { count: 1000 }', given)
+    throw badArgument('history', 'true, false or an object such as { maxMessages: 1000 }', given)
   refuseUnknownOptions('history', limits, LIMIT_OPTIONS)
-  const { count = 1000, age = 7 * 86_400_000, bytes = 64 * MIB } = limits
-  checkInteger('history.count', count, 1, 1_000_000)
-  checkDuration('history.age', age, 1)
-  checkInteger('history.bytes', bytes, 1)
+  const { maxMessages: count = 1000, retention = '7d', maxBytes: bytes = 64 * MIB } = limits
+  checkInteger('history.maxMessages', count, 1, 1_000_000)
+  const age = checkedDuration('history.retention', retention, 1)
+  checkInteger('history.maxBytes', bytes, 1)
   return { count, age: Math.ceil(age), bytes }
 }
 
 /** The members of a queue's definition that decide about its history. */
 export interface HistoryOption {
   readonly name: string
-  readonly history?: Required<HistoryLimits> | false | 'stored'
+  readonly history?: HistoryRules | false | 'stored'
 }
 
 export interface HistoryTopics {
@@ -142,7 +154,7 @@ export interface HistoryTopics {
   readonly events: NamedTopic
 }
 
-export function historyTopicsOf(queue: string, { count, age, bytes }: Required<HistoryLimits>): HistoryTopics {
+export function historyTopicsOf(queue: string, { count, age, bytes }: HistoryRules): HistoryTopics {
   return {
     finished: { name: `troupe/history/${queue}`, rules: { ...TOPIC, keepMs: age, keepBytes: bytes, keepCount: count } },
     events: eventsTopicOf(queue),

@@ -3,8 +3,6 @@
 import {
   badArgument,
   checkChoice,
-  checkDuration,
-  checkDurationOrInfinity,
   checkInteger,
   checkIntegerOrInfinity,
   checkTime,
@@ -24,6 +22,7 @@ import {
   PARENT_HEADER,
   RETRY_HEADER,
 } from '../../base/binary/headers.ts'
+import { checkedDuration, checkedDurationOrInfinity } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Encoder } from '../../base/value/codec.ts'
@@ -104,16 +103,15 @@ export function outgoingRecord<Value, Input>(
 export function checkDueInTime(options: SendOptions, clock: Clock, what = '`ttl`'): void {
   if (options.ttl === undefined && typeof options.deduplicate !== 'object') return
   const { ttl = Number.POSITIVE_INFINITY, delay = 0, at } = options
-  checkDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
-  if (at === undefined) checkDuration('delay', delay, -LONGEST_MS)
-  else checkTime('at', at)
-  const wait = at === undefined ? delay : at - clock.wallTime()
+  const ttlMs = checkedDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
+  if (at !== undefined) checkTime('at', at)
+  const wait = at === undefined ? checkedDuration('delay', delay, -LONGEST_MS) : at - clock.wallTime()
   const { maxDelay = wait } = deduplicationOf(options.deduplicate) ?? {}
   if (wait > maxDelay)
     throw badArgument('deduplicate.maxDelay', `at least the delay of the message, ${Math.ceil(wait)} ms`, maxDelay)
-  if (wait < ttl) return
+  if (wait < ttlMs) return
   throw invalidArgument(
-    `${what} of ${ttl} ms ends before the message is due in ${Math.round(wait)} ms, so it could only expire. The \`ttl\` counts from the sending: add the delay to it`,
+    `${what} of ${ttlMs} ms ends before the message is due in ${Math.round(wait)} ms, so it could only expire. The \`ttl\` counts from the sending: add the delay to it`,
   )
 }
 
@@ -177,15 +175,15 @@ function envelopeOf(options: SendOptions): Omit<OutgoingMessage, 'payload'> {
   const { key = '', delay = 0, at, ttl = Number.POSITIVE_INFINITY, priority = 0 } = options
   checkBound('key', key)
   const headers = headersOf(options)
-  checkDuration('delay', delay, -LONGEST_MS)
+  const delayMs = checkedDuration('delay', delay, -LONGEST_MS)
   if (at !== undefined && options.delay !== undefined) {
     throw invalidArgument('`delay` and `at` cannot be combined: leave one of them out')
   }
   if (at !== undefined) checkTime('at', at)
-  checkDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
+  const ttlMs = checkedDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
   checkInteger('priority', priority, 0, 9)
   const deduplication = deduplicationOf(options.deduplicate)
-  return { key, headers, delay: at === undefined ? Math.max(0, delay) : { at }, ttl, priority, deduplication }
+  return { key, headers, delay: at === undefined ? Math.max(0, delayMs) : { at }, ttl: ttlMs, priority, deduplication }
 }
 
 function deduplicationOf(given: string | DeduplicateOptions | undefined): OutgoingMessage['deduplication'] {
@@ -196,9 +194,14 @@ function deduplicationOf(given: string | DeduplicateOptions | undefined): Outgoi
   if (id === '') throw badArgument('deduplicate.id', 'a string of at least 1 character', id)
   checkBound('deduplicate.id', id)
   checkChoice('deduplicate.mode', mode, MODES)
-  checkDuration('deduplicate.window', window)
-  if (maxDelay === undefined) return { id, mode, window }
+  const windowMs = checkedDuration('deduplicate.window', window)
+  if (maxDelay === undefined) return { id, mode, window: windowMs }
   if (mode !== 'debounce') throw badArgument('deduplicate.mode', "'debounce' if there is a `maxDelay`", mode)
-  checkDurationOrInfinity('deduplicate.maxDelay', maxDelay, 1)
-  return { id, mode, window, ...(maxDelay !== Number.POSITIVE_INFINITY && { maxDelay: Math.ceil(maxDelay) }) }
+  const maxDelayMs = checkedDurationOrInfinity('deduplicate.maxDelay', maxDelay, 1)
+  return {
+    id,
+    mode,
+    window: windowMs,
+    ...(maxDelayMs !== Number.POSITIVE_INFINITY && { maxDelay: Math.ceil(maxDelayMs) }),
+  }
 }

@@ -1,8 +1,6 @@
 import {
   badArgument,
   checkChoice,
-  checkDuration,
-  checkDurationOrInfinity,
   checkFlag,
   checkInteger,
   checkIntegerOrInfinity,
@@ -10,6 +8,8 @@ import {
   refuseUnknownOptions,
   shown,
 } from '../../base/argument.ts'
+import { checkedDuration, checkedDurationOrInfinity, type Duration } from '../../base/duration.ts'
+import { renamed } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type {
   CallOptions,
@@ -25,9 +25,9 @@ import type { SelfFitting } from '../data/map/map.ts'
 import { checkName, checkSchema, placedName } from '../data/name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../data/schema.ts'
 import { checkedValues, type Jsonified, type JsonOptions, type ValuesOption } from '../data/values.ts'
-import { type HistoryLimits, historyLimitsOf } from './history.ts'
+import { type HistoryLimits, type HistoryRules, historyLimitsOf } from './history.ts'
 import type { ExponentialDelayOptions, RetryPolicy } from './retry.ts'
-import { exponentialDelay } from './retry.ts'
+import { exponentialDelay, inMillis } from './retry.ts'
 
 /**
  * The name, schema and rules of a queue. Made by {@link defineQueue}; share one definition among all modules that use
@@ -47,15 +47,23 @@ export interface QueueDefinition<Value, Input = Value, Result = unknown> extends
   /** The schema that checks results when they are read; absent if any result is allowed. */
   readonly result?: StandardSchema<unknown, Result>
   /** The option `history` with its defaults. Without it, workers follow other definitions; with `'stored'`, at once. */
-  readonly history?: Required<HistoryLimits> | false | 'stored'
+  readonly history?: HistoryRules | false | 'stored'
 }
 
 /**
- * A limit of `messages` in any period of `per` milliseconds. They may be delivered at once. Each further message waits
- * until an earlier one is `per` milliseconds old.
+ * At most `limit` messages in any period of the length `per`. They may be delivered at once. Each further message waits
+ * until an earlier one is a period old.
  */
+export interface QueueRate {
+  /** How many messages the rate allows in each period. */
+  readonly limit: number
+  /** The length of a period. */
+  readonly per: Duration
+}
+
+/** @deprecated Use {@link QueueRate}. */
 export interface RateLimit {
-  /** How many messages the limit allows in each period. */
+  /** @deprecated Use `limit`. */
   readonly messages: number
   /** The length of a period in milliseconds. */
   readonly per: Millis
@@ -82,20 +90,20 @@ export interface QueueOptions {
    * The retry policy, which decides when a failed message is tried again. Default: {@link exponentialDelay} from one
    * second with a jitter of 0.2.
    */
-  readonly retry?: RetryPolicy
+  readonly retry?: RetryPolicy<Duration>
   /**
-   * How long a message stays with a worker that does not answer, in milliseconds. Then another worker gets it. Default
-   * 30,000. A worker extends the lease while its handler runs.
+   * How long a message stays with a worker that does not answer. Then another worker gets it. Default `'30s'`. A worker
+   * extends the lease while its handler runs.
    */
-  readonly lease?: Millis
+  readonly lease?: Duration
   /**
-   * How long an attempt may take, in milliseconds. Then the handler's `signal` aborts with `TIMEOUT`, the attempt has
-   * failed, and the retry policy applies. Default: no limit.
+   * How long an attempt may take. Then the handler's `signal` aborts with `TIMEOUT`, the attempt has failed, and the
+   * retry policy applies. Default: no limit.
    *
    * If the handler goes on nevertheless, nothing that it commits takes effect, and its worker begins with the next
    * message beside it.
    */
-  readonly attemptTimeout?: Millis
+  readonly attemptTimeout?: Duration
   /** The most messages that may wait in each shard of the queue. Default 1,000,000. */
   readonly limit?: number
   /**
@@ -111,11 +119,15 @@ export interface QueueOptions {
    */
   readonly concurrency?: number
   /** The most deliveries per period in the whole cluster. Such a queue lives in one shard. */
-  readonly rate?: RateLimit
+  readonly rate?: QueueRate | RateLimit
   /** Limits for each key. The queue still uses all shards. */
   readonly perKey?: PerKeyOptions
-  /** How long dead letters are kept, in milliseconds. Default 14 days. */
-  readonly deadLetter?: { readonly keep?: Millis }
+  /** How long dead letters are kept. Default 14 days. */
+  readonly deadLetter?: {
+    readonly retention?: Duration
+    /** @deprecated Use `retention`. */
+    readonly keep?: Millis
+  }
   /** Whether all messages lie in one shard, so that `limit` and deduplication hold across all keys. Default false. */
   readonly single?: boolean
   /**
@@ -136,7 +148,7 @@ export interface PerKeyOptions {
   /** The most messages of a key that are handled at once. With order `'key'` this is always one. */
   readonly concurrency?: number
   /** The most deliveries of a key per period. */
-  readonly rate?: RateLimit
+  readonly rate?: QueueRate | RateLimit
   /**
    * How many messages a key may deliver in each of its turns, 1 (the default) to 1,000, for at most 1,000 keys. Keys
    * take turns, so a key with weight 3 gets three times as many deliveries as others.
@@ -190,8 +202,8 @@ const RULELESS_OPTIONS: ReadonlySet<string> = new Set([
   'result',
 ])
 const PER_KEY_OPTIONS: ReadonlySet<string> = new Set(['concurrency', 'rate', 'weights'])
-const RATE_OPTIONS: ReadonlySet<string> = new Set(['messages', 'per'])
-const DEAD_LETTER_OPTIONS: ReadonlySet<string> = new Set(['keep'])
+const RATE_OPTIONS: ReadonlySet<string> = new Set(['limit', 'per'])
+const DEAD_LETTER_OPTIONS: ReadonlySet<string> = new Set(['retention'])
 const ORDERS: readonly QueueOrder[] = ['key', 'none']
 const OVERFLOWS: readonly Overflow[] = ['reject', 'drop-oldest', 'block']
 const NO_LIMIT = Number.POSITIVE_INFINITY
@@ -239,13 +251,13 @@ export function defineQueue(
   checkFlag('keepRules', keepRules)
   checkSchema(`queue '${name}'`, schema)
   checkSchema(`the results of queue '${name}'`, result)
-  if (typeof retry !== 'function') throw badArgument('retry', 'a function, such as fixedDelay(1_000)', retry)
+  if (typeof retry !== 'function') throw badArgument('retry', "a function, such as fixedDelay('1s')", retry)
   return {
     kind: 'queue',
     name: placedName(name, placement),
     schema,
     rules: keepRules ? noRules(options) : hasRules(options) ? rulesOf(options) : undefined,
-    retry,
+    retry: inMillis(retry),
     ...checkedValues(options),
     ...(result && { result }),
     ...(history === undefined ? keepRules && { history: 'stored' } : { history: historyLimitsOf(history) }),
@@ -265,7 +277,8 @@ function hasRules(options: QueueOptions): boolean {
 function rulesOf(options: QueueOptions): QueueRules {
   const defaults = DEFAULT_QUEUE_RULES
   const { order = defaults.order, overflow = defaults.overflow, single = defaults.single } = options
-  const { perKey = {}, deadLetter = {} } = options
+  const { perKey = {}, deadLetter: given = {} } = options
+  const deadLetter = renamed(given, { keep: 'retention' })
   refuseUnknownOptions('perKey', perKey, PER_KEY_OPTIONS)
   refuseUnknownOptions('deadLetter', deadLetter, DEAD_LETTER_OPTIONS)
   checkFlag('single', single)
@@ -278,17 +291,17 @@ function rulesOf(options: QueueOptions): QueueRules {
   return {
     order,
     maxAttempts: whole('maxAttempts', options.maxAttempts ?? defaults.maxAttempts),
-    leaseMs: duration('lease', options.lease ?? defaults.leaseMs),
+    leaseMs: checkedDuration('lease', options.lease ?? defaults.leaseMs, 1),
     limit: whole('limit', options.limit ?? defaults.limit),
     overflow,
     concurrency,
     keyConcurrency: whole('perKey.concurrency', perKey.concurrency ?? defaults.keyConcurrency),
-    rate: rate.messages,
+    rate: rate.limit,
     ratePeriodMs: rate.per,
-    keyRate: keyRate.messages,
+    keyRate: keyRate.limit,
     keyRatePeriodMs: keyRate.per,
-    deadKeepMs: keepOf(deadLetter.keep ?? defaults.deadKeepMs),
-    single: single || concurrency !== NO_LIMIT || rate.messages !== NO_LIMIT,
+    deadKeepMs: keepOf(deadLetter.retention ?? defaults.deadKeepMs),
+    single: single || concurrency !== NO_LIMIT || rate.limit !== NO_LIMIT,
     keyWeights,
     ...attemptRule(options.attemptTimeout),
   }
@@ -307,10 +320,11 @@ function weightsOf(weights: Readonly<Record<string, number>>): Readonly<Record<s
 }
 
 /** Returns the given rate limit, or one that limits nothing. */
-export function rateOf(rate: RateLimit | undefined): RateLimit {
-  if (rate === undefined) return { messages: NO_LIMIT, per: DEFAULT_QUEUE_RULES.ratePeriodMs }
+export function rateOf(given: QueueRate | RateLimit | undefined): QueueRate & { readonly per: Millis } {
+  if (given === undefined) return { limit: NO_LIMIT, per: DEFAULT_QUEUE_RULES.ratePeriodMs }
+  const rate = renamed(given, { messages: 'limit' }) as QueueRate
   refuseUnknownOptions('rate', rate, RATE_OPTIONS)
-  return { messages: whole('rate.messages', rate.messages), per: duration('rate.per', rate.per) }
+  return { limit: whole('rate.limit', rate.limit), per: checkedDuration('rate.per', rate.per, 1) }
 }
 
 function whole(option: string, value: number): number {
@@ -318,51 +332,45 @@ function whole(option: string, value: number): number {
   return value
 }
 
-function duration(option: string, value: Millis): Millis {
-  checkDuration(option, value, 1)
-  return value
-}
-
-function attemptRule(value: Millis | undefined): Pick<QueueRules, 'attemptMs'> {
+function attemptRule(value: Duration | undefined): Pick<QueueRules, 'attemptMs'> {
   if (value === undefined) return {}
-  checkDurationOrInfinity('attemptTimeout', value, 1)
-  return value === NO_LIMIT ? {} : { attemptMs: Math.ceil(value) }
+  const valueMs = checkedDurationOrInfinity('attemptTimeout', value, 1)
+  return valueMs === NO_LIMIT ? {} : { attemptMs: Math.ceil(valueMs) }
 }
 
 /** How long dead letters are kept: at least 1 ms, because in stored rules 0 means for ever. */
-function keepOf(value: Millis): Millis {
-  checkDurationOrInfinity('deadLetter.keep', value)
-  return Math.max(1, Math.ceil(value))
+function keepOf(retention: Duration): Millis {
+  return Math.max(1, Math.ceil(checkedDurationOrInfinity('deadLetter.retention', retention)))
 }
 
 /** Options of a message. */
-export interface SendOptions extends CallOptions {
+export interface SendOptions extends CallOptions<Duration> {
   /**
    * The key of the message. Messages with the same key are delivered in order. A message without a key goes to any free
    * worker.
    */
   readonly key?: string
-  /** The delay in milliseconds after which the message is delivered. A negative delay means now. */
-  readonly delay?: Millis
+  /** The delay after which the message is delivered. A negative delay means now. */
+  readonly delay?: Duration
   /**
    * The time at which the message is delivered, in milliseconds since 1970. A time in the past means now. Cannot be
    * combined with `delay`.
    */
   readonly at?: WallMillis
   /**
-   * The time in milliseconds after which the message becomes a dead letter unless it is acknowledged. It counts from
-   * the sending, so it must be longer than the delay. Default: never.
+   * The time after which the message becomes a dead letter unless it is acknowledged. It counts from the sending, so it
+   * must be longer than the delay. Default: never.
    */
-  readonly ttl?: Millis
+  readonly ttl?: Duration
   /** The priority of the message, from 0 (the default) to 9. Higher priorities are delivered first. */
   readonly priority?: number
   /** How many attempts may fail before this message becomes a dead letter. Default: `maxAttempts` of the queue. */
   readonly maxAttempts?: number
   /**
-   * The delay after a failed attempt of this message: milliseconds, or the options of {@link exponentialDelay}. It also
+   * The delay after a failed attempt of this message: a duration, or the options of {@link exponentialDelay}. It also
    * applies if the worker crashes. The `retry` policy of the queue then only decides whether to reject the message.
    */
-  readonly retry?: Millis | ExponentialDelayOptions
+  readonly retry?: Duration | ExponentialDelayOptions
   /**
    * The deduplication id of the message. Messages with the same id count as one for some time:
    * see {@link DeduplicateOptions}. Give all messages with one id the same key, or none: messages with different keys
@@ -393,16 +401,15 @@ export interface DeduplicateOptions {
    */
   readonly mode?: DeduplicationMode
   /**
-   * How long the deduplication id is remembered, in milliseconds from `send` on (`'debounce'` starts this time again),
-   * and at least as long as the message is in the queue.
-   * Default 300,000. Removing the message forgets its id.
+   * How long the deduplication id is remembered, from `send` on (`'debounce'` starts this time again), and at least as
+   * long as the message is in the queue. Default `'5m'`. Removing the message forgets its id.
    */
-  readonly window?: Millis
+  readonly window?: Duration
   /**
-   * The longest time for which `'debounce'` delays a message, in milliseconds from its first `send`, which stays its
-   * `sentAt`. After that time, further messages leave it alone, and follow it as with `'requeue'`. Default: no limit.
+   * The longest time for which `'debounce'` delays a message, from its first `send`, which stays its `sentAt`. After
+   * that time, further messages leave it alone, and follow it as with `'requeue'`. Default: no limit.
    */
-  readonly maxDelay?: Millis
+  readonly maxDelay?: Duration
 }
 
 /** A message as a handler receives it. */

@@ -1,8 +1,9 @@
 /** Retry policies decide when a failed message is tried again. */
 
-import { badArgument, checkDuration, LONGEST_MS, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, LONGEST_MS, refuseUnknownOptions } from '../../base/argument.ts'
 import { pauseLength } from '../../base/backoff.ts'
 import { RETRY_HEADER } from '../../base/binary/headers.ts'
+import { checkedDuration, type Duration, millisOf } from '../../base/duration.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import type { Delivery } from '../../contract/contract.ts'
@@ -10,7 +11,7 @@ import { backoffOf } from '../../contract/convention/attempts.ts'
 import { endOfCall, isPromise, within } from '../data/waiting.ts'
 
 /**
- * A retry policy: a function that decides what follows a failed attempt. It returns the milliseconds until the next
+ * A retry policy: a function that decides what follows a failed attempt. It returns the time until the next
  * one, or `'reject'` to turn the message into a dead letter at once. `attempt` is 1 after the first failure.
  *
  * Your own policy can treat some errors itself and pass the others to a policy of Troupe, such as `exponentialDelay`. A
@@ -18,10 +19,10 @@ import { endOfCall, isPromise, within } from '../data/waiting.ts'
  * the first failure, and doubles with each further one up to an hour.
  *
  * @example
- * const patient = exponentialDelay({ first: 1_000, most: 60_000 })
+ * const patient = exponentialDelay({ first: '1s', most: '1m' })
  * defineQueue('mail', { retry: (error, attempt, random) => (error instanceof BadAddress ? 'reject' : patient(error, attempt, random)) })
  */
-export type RetryPolicy = (error: unknown, attempt: number, random: Random) => Millis | 'reject'
+export type RetryPolicy<Time = Millis> = (error: unknown, attempt: number, random: Random) => Time | 'reject'
 
 /** Options of all retry policies. */
 export interface JitterOptions {
@@ -33,14 +34,14 @@ export interface JitterOptions {
 
 /** Options of {@link linearDelay}. */
 export interface LinearDelayOptions extends JitterOptions {
-  /** The longest delay in milliseconds. Default: an hour. */
-  readonly most?: Millis
+  /** The longest delay. Default: an hour. */
+  readonly most?: Duration
 }
 
 /** Options of {@link exponentialDelay}. */
 export interface ExponentialDelayOptions extends LinearDelayOptions {
-  /** The first delay in milliseconds. Default 1,000. */
-  readonly first?: Millis
+  /** The first delay. Default `'1s'`. */
+  readonly first?: Duration
   /** The factor by which each delay is longer than the previous one. Default 2. */
   readonly factor?: number
 }
@@ -50,27 +51,28 @@ const BACKOFF_OPTIONS: ReadonlySet<string> = new Set(['first', 'factor', 'most',
 const HOUR_MS: Millis = 3_600_000
 
 /**
- * A retry policy that waits for the same time before each attempt, in milliseconds.
+ * A retry policy that waits for the same time before each attempt.
  *
  * @throws TroupeError `INVALID_ARGUMENT` for a malformed delay or option
  * @example
- * defineQueue('mail', { retry: fixedDelay(5_000) })
+ * defineQueue('mail', { retry: fixedDelay('5s') })
  */
-export function fixedDelay(delay: Millis, options: JitterOptions = {}): RetryPolicy {
-  return policy(() => delay, options)
+export function fixedDelay(delay: Duration, options: JitterOptions = {}): RetryPolicy {
+  const delayMs = checkedDuration('delay', delay)
+  return policy(() => delayMs, options)
 }
 
 /**
- * A retry policy that waits `step` milliseconds longer before each further attempt.
+ * A retry policy that waits `step` longer before each further attempt.
  *
  * @throws TroupeError `INVALID_ARGUMENT` for a malformed delay or option
  * @example
- * defineQueue('mail', { retry: linearDelay(5_000, { most: 60_000 }) })
+ * defineQueue('mail', { retry: linearDelay('5s', { most: '1m' }) })
  */
-export function linearDelay(step: Millis, { most = HOUR_MS, ...options }: LinearDelayOptions = {}): RetryPolicy {
-  checkDuration('step', step)
-  checkDuration('most', most)
-  return policy((attempt) => Math.min(most, step * attempt), options)
+export function linearDelay(step: Duration, { most = HOUR_MS, ...options }: LinearDelayOptions = {}): RetryPolicy {
+  const stepMs = checkedDuration('step', step)
+  const mostMs = checkedDuration('most', most)
+  return policy((attempt) => Math.min(mostMs, stepMs * attempt), options)
 }
 
 /**
@@ -78,7 +80,7 @@ export function linearDelay(step: Millis, { most = HOUR_MS, ...options }: Linear
  *
  * @throws TroupeError `INVALID_ARGUMENT` for a malformed delay or option
  * @example
- * defineQueue('mail', { retry: exponentialDelay({ first: 500, most: 600_000, jitter: 0.2 }) })
+ * defineQueue('mail', { retry: exponentialDelay({ first: '500ms', most: '10m', jitter: 0.2 }) })
  */
 export function exponentialDelay({
   first = 1000,
@@ -86,10 +88,18 @@ export function exponentialDelay({
   most = HOUR_MS,
   ...options
 }: ExponentialDelayOptions = {}): RetryPolicy {
-  checkDuration('first', first)
-  checkDuration('most', most)
+  const firstMs = checkedDuration('first', first)
+  const mostMs = checkedDuration('most', most)
   if (!(typeof factor === 'number' && factor >= 1)) throw badArgument('factor', 'a number of at least 1', factor)
-  return policy((attempt) => pauseLength({ firstMs: first, longestMs: most, growth: factor }, attempt - 1), options)
+  return policy((attempt) => pauseLength({ firstMs: firstMs, longestMs: mostMs, growth: factor }, attempt - 1), options)
+}
+
+/** Makes a policy answer in milliseconds, because applications compute with the answers of a definition's `retry`. */
+export function inMillis(policyOf: RetryPolicy<Duration>): RetryPolicy {
+  return (error, attempt, random) => {
+    const answer = policyOf(error, attempt, random)
+    return typeof answer !== 'string' || answer === 'reject' ? answer : millisOf(answer)
+  }
 }
 
 /**
@@ -97,7 +107,7 @@ export function exponentialDelay({
  * again.
  */
 export async function decide(
-  policyOf: RetryPolicy,
+  policyOf: RetryPolicy<Duration>,
   error: unknown,
   attempt: number,
   parts: TimePorts & { readonly random: Random },
@@ -106,7 +116,8 @@ export async function decide(
     const answer: unknown = policyOf(error, attempt, parts.random)
     const decision = isPromise(answer) ? await within(answer, 'the retry policy', endOfCall(parts, {}), parts) : answer
     if (decision === 'reject') return decision
-    if (typeof decision === 'number' && !Number.isNaN(decision)) return Math.min(LONGEST_MS, Math.max(0, decision))
+    const delay = millisOf(decision)
+    if (!Number.isNaN(delay)) return Math.min(LONGEST_MS, Math.max(0, delay))
   } catch {
     // The code below treats a policy that fails like one with an invalid answer.
   }
@@ -127,22 +138,18 @@ export async function decideFor(
 }
 
 /** Checks the backoff of a message, and writes it as the value of `RETRY_HEADER`. */
-export function backoffHeader(retry: Millis | ExponentialDelayOptions): string {
-  if (typeof retry === 'number') {
-    checkDuration('retry', retry)
-    return backoffHeader({ first: retry, factor: 1, most: retry })
+export function backoffHeader(retry: Duration | ExponentialDelayOptions): string {
+  if (typeof retry === 'number' || typeof retry === 'string') {
+    const retryMs = checkedDuration('retry', retry)
+    return backoffHeader({ first: retryMs, factor: 1, most: retryMs })
   }
   if (typeof retry !== 'object' || retry === null)
-    throw badArgument(
-      'retry',
-      'milliseconds or `{ first, factor, most, jitter }`, which travel with the message',
-      retry,
-    )
+    throw badArgument('retry', 'a duration or `{ first, factor, most, jitter }`, which travel with the message', retry)
   refuseUnknownOptions('retry', retry, BACKOFF_OPTIONS)
   // The policy checks the numbers.
   exponentialDelay(retry)
   const { first = 1000, factor = 2, most = HOUR_MS, jitter = 0 } = retry
-  return `${Math.ceil(first)} ${Math.min(factor, LONGEST_MS)} ${Math.ceil(most)} ${Number(jitter.toFixed(3))}`
+  return `${Math.ceil(millisOf(first))} ${Math.min(factor, LONGEST_MS)} ${Math.ceil(millisOf(most))} ${Number(jitter.toFixed(3))}`
 }
 
 /**
@@ -155,7 +162,6 @@ function policy(delayOf: (attempt: number) => Millis, options: JitterOptions): R
   const { jitter = 0 } = options
   if (!(typeof jitter === 'number' && jitter >= 0 && jitter <= 1))
     throw badArgument('jitter', 'a number from 0 to 1', jitter)
-  checkDuration('delay', delayOf(1))
   return (_error, attempt, random) => {
     const delay = delayOf(attempt)
     return jitter === 0 ? delay : delay * (1 - jitter * random.next())

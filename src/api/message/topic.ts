@@ -1,4 +1,6 @@
 import { badArgument, checkFlag, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
+import { eitherName } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type {
   CallOptions,
@@ -46,11 +48,21 @@ export interface TopicOptions {
    * first use of the topic fixes it.
    */
   readonly partitions?: number
-  /**
-   * The retention: each partition keeps records up to an `age` in milliseconds (default 7 days), at most `bytes` and at
-   * most `count` of them. The limit that is reached first counts.
-   */
-  readonly retention?: { readonly age?: Millis; readonly bytes?: number; readonly count?: number }
+  /** How long records are kept, unless `maxRecords` or `maxBytes` is reached first. Default 7 days. */
+  readonly retention?:
+    | Duration
+    | {
+        /** @deprecated Give the duration as `retention` itself. */
+        readonly age?: Millis
+        /** @deprecated Use `maxBytes`. */
+        readonly bytes?: number
+        /** @deprecated Use `maxRecords`. */
+        readonly count?: number
+      }
+  /** The most records that each partition keeps. Default: no limit. */
+  readonly maxRecords?: number
+  /** The most bytes that each partition keeps. Default: no limit. */
+  readonly maxBytes?: number
   /**
    * Whether the topic keeps only the newest record of each key, so that a value of null deletes the key. Records of
    * such a topic do not expire by default. Default false.
@@ -70,9 +82,11 @@ const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'placement',
   'partitions',
   'retention',
+  'maxRecords',
+  'maxBytes',
   'compact',
 ])
-const RETENTION_OPTIONS: ReadonlySet<string> = new Set(['age', 'bytes', 'count'])
+const FORMER_RETENTION: ReadonlySet<string> = new Set(['age', 'bytes', 'count'])
 const WEEK_MS = 7 * 24 * 3_600_000
 const MOST_PARTITIONS = 1024
 
@@ -82,7 +96,7 @@ const MOST_PARTITIONS = 1024
  * @param name 1 to 128 characters of `A–Z a–z 0–9 . _ : / -`; dots divide it into the parts that patterns match
  * @throws TroupeError `INVALID_ARGUMENT` for a malformed name or option
  * @example
- * const orders = defineTopic('orders', { schema: OrderEvent, partitions: 8, retention: { age: 30 * 86_400_000 } })
+ * const orders = defineTopic('orders', { schema: OrderEvent, partitions: 8, retention: '30d' })
  */
 export function defineTopic<Schema extends StandardSchema>(
   name: string,
@@ -99,16 +113,16 @@ export function defineTopic(
 ): TopicDefinition<unknown> {
   checkName('the name of a topic', name)
   refuseUnknownOptions('defineTopic', options, DEFINITION_OPTIONS)
-  const { schema, placement, partitions = 8, retention = {}, compact = false } = options
+  const { schema, placement, partitions = 8, compact = false } = options
   checkSchema(`topic '${name}'`, schema)
   checkFlag('compact', compact)
-  refuseUnknownOptions('retention', retention, RETENTION_OPTIONS)
+  const { retention, maxRecords, maxBytes } = retentionOf(options)
   checkInteger('partitions', partitions, 1, MOST_PARTITIONS)
   const rules: TopicRules = {
     partitions,
-    keepMs: limit('retention.age', retention.age ?? (compact ? Number.POSITIVE_INFINITY : WEEK_MS)),
-    keepBytes: limit('retention.bytes', retention.bytes ?? Number.POSITIVE_INFINITY),
-    keepCount: limit('retention.count', retention.count ?? Number.POSITIVE_INFINITY),
+    keepMs: keepOf(retention ?? (compact ? Number.POSITIVE_INFINITY : WEEK_MS)),
+    keepBytes: limit('maxBytes', maxBytes ?? Number.POSITIVE_INFINITY),
+    keepCount: limit('maxRecords', maxRecords ?? Number.POSITIVE_INFINITY),
     compact,
   }
   return { kind: 'topic', name: placedName(name, placement), schema, rules, ...checkedValues(options) }
@@ -132,6 +146,28 @@ export function topicPattern(pattern: string): TopicDefinition<unknown> {
   return { ...defineTopic('-'), name: pattern }
 }
 
+/** Returns the limits of a topic under their current names. */
+export function retentionOf({ retention, maxRecords, maxBytes }: TopicOptions): {
+  readonly retention: Duration | undefined
+  readonly maxRecords: number | undefined
+  readonly maxBytes: number | undefined
+} {
+  if (typeof retention !== 'object') return { retention, maxRecords, maxBytes }
+  if (retention === null || Object.keys(retention).some((name) => !FORMER_RETENTION.has(name)))
+    throw badArgument('retention', "a duration such as '7d'", retention, {
+      remedy: 'put `maxRecords` and `maxBytes` beside it',
+    })
+  return {
+    retention: retention.age,
+    maxRecords: eitherName('maxRecords', maxRecords, 'retention.count', retention.count),
+    maxBytes: eitherName('maxBytes', maxBytes, 'retention.bytes', retention.bytes),
+  }
+}
+
+function keepOf(retention: Duration): Millis {
+  return limit('retention', checkedDuration('retention', retention, 1, Number.POSITIVE_INFINITY))
+}
+
 function limit(option: string, value: number): number {
   const isNumber = typeof value === 'number' && value >= 1 && value <= Number.MAX_SAFE_INTEGER
   if (isNumber || value === Number.POSITIVE_INFINITY) return value
@@ -139,7 +175,7 @@ function limit(option: string, value: number): number {
 }
 
 /** Options of a record. */
-export interface PublishOptions extends CallOptions {
+export interface PublishOptions extends CallOptions<Duration> {
   /**
    * The key of the record. Records with the same key go to the same partition, where they keep their order. Records
    * without a key are spread over all partitions.
@@ -192,7 +228,7 @@ export interface TopicBatch<Value> {
    * partition. Without a `timeout`, an outage does not fail it: it tries again, and resolves without effect if the
    * outage has taken the partition away. Then `signal` has aborted, and the records come again.
    */
-  commit(options?: CallOptions): Promise<void>
+  commit(options?: CallOptions<Duration>): Promise<void>
 }
 
 /** Options of `topic.subscribe`. */
@@ -216,7 +252,9 @@ export interface TopicSubscribeOptions {
   readonly batch?: number
   /** Whether a batch is committed when the loop asks for the next one. Default false. */
   readonly autoCommit?: boolean
-  /** How long the group keeps its offsets while it has no members, in milliseconds. Default 30 days. */
+  /** How long the group keeps its offsets while it has no members. Default 30 days. */
+  readonly retention?: Duration
+  /** @deprecated Use `retention`. */
   readonly expires?: Millis
   /**
    * Called for each record that is skipped, because it does not fit the schema or the schema itself has failed for 30
@@ -239,7 +277,7 @@ export type UnreadRecord = Omit<TopicRecord<unknown>, 'value'>
 export type PatternSubscribeOptions = Pick<TopicSubscribeOptions, 'signal' | 'from' | 'batch' | 'onSkipped'>
 
 /** Options of `topic.peek`. */
-export interface TopicPeekOptions extends CallOptions {
+export interface TopicPeekOptions extends CallOptions<Duration> {
   /** The number of the partition, from 0. */
   readonly partition: number
   /** The offset of the first record to show. Default: the oldest record. */
@@ -255,7 +293,7 @@ export type PeekedRecords<Value> = readonly TopicRecord<Value>[] & {
 }
 
 /** Options of `topic.deleteGroup`. */
-export interface DeleteGroupOptions extends CallOptions {
+export interface DeleteGroupOptions extends CallOptions<Duration> {
   /** Whether to delete the group even if it has members. Their subscriptions then end with `CLOSED`. Default false. */
   readonly force?: boolean
 }
@@ -326,13 +364,13 @@ export interface TroupeTopic<Value, Input = Value> {
    * await using prices = await troupe.topic(defineTopic<number>('prices', { compact: true })).table()
    * console.log(prices.get('tea'))
    */
-  table(options?: CallOptions): Promise<TableView<Value>>
+  table(options?: CallOptions<Duration>): Promise<TableView<Value>>
   /**
    * Lists the consumer groups with their offsets, their members, and how long the oldest uncommitted record has waited.
    */
-  groups(options?: CallOptions): Promise<readonly GroupOffsets[]>
+  groups(options?: CallOptions<Duration>): Promise<readonly GroupOffsets[]>
   /** Lists the partitions with the offsets, the number and the size of the records that they keep. */
-  partitions(options?: CallOptions): Promise<readonly PartitionStatus[]>
+  partitions(options?: CallOptions<Duration>): Promise<readonly PartitionStatus[]>
   /**
    * Moves a consumer group to another position. Partitions that `offsets` leaves out stay where they are. Fails with
    * `CONFLICT` while the group has members.
@@ -340,7 +378,7 @@ export interface TroupeTopic<Value, Input = Value> {
    * @example
    * await topic.reset('billing', { time: Date.now() - 3_600_000 })
    */
-  reset(group: string, to: Position, options?: CallOptions): Promise<void>
+  reset(group: string, to: Position, options?: CallOptions<Duration>): Promise<void>
   /**
    * Deletes a consumer group with its offsets, and resolves with false if there is none. Fails with `CONFLICT` while the
    * group has members, unless `force` is true. The next subscription with this name begins a new group.
@@ -354,5 +392,5 @@ export interface TroupeTopic<Value, Input = Value> {
    * first. Subscriptions without a group end with `CLOSED`, except those to a pattern. The next use of the name creates
    * a new topic, with offsets from 0.
    */
-  delete(options?: CallOptions): Promise<void>
+  delete(options?: CallOptions<Duration>): Promise<void>
 }

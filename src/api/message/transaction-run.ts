@@ -2,6 +2,7 @@
 
 import { defined, invalidArgument } from '../../base/argument.ts'
 import { NO_BYTES } from '../../base/binary/bytes.ts'
+import type { Duration } from '../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { TRANSACTION_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
@@ -61,7 +62,7 @@ export interface Transaction {
     map: MapDefinition<Value, Input>,
     key: string,
     value: Input,
-    options?: ExpiryOptions,
+    options?: ExpiryOptions<Duration>,
   ): void
   /** Deletes a key when the transaction commits. */
   delete<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): void

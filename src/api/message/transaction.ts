@@ -5,6 +5,7 @@
 
 import { checkFunction } from '../../base/argument.ts'
 import { Backoff, type Pauses } from '../../base/backoff.ts'
+import type { Duration } from '../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { directoryName } from '../../base/key/ranged-name.ts'
 import { intervalOfTenant } from '../../base/key/tenant.ts'
@@ -12,7 +13,7 @@ import { TURN_LIMIT_MS } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, Place, Turn } from '../../contract/contract.ts'
-import { CALL_OPTIONS, checkCall, checkFence, FENCED_OPTIONS, type FencedCall } from '../data/call.ts'
+import { CALL_OPTIONS, checkedCall, checkFence, FENCED_OPTIONS, type FencedCall } from '../data/call.ts'
 import { checkKey, checkTenant } from '../data/key.ts'
 import { checkName } from '../data/name.ts'
 import { endOfCall } from '../data/waiting.ts'
@@ -41,7 +42,7 @@ export type PlacedTransaction<Result> = [
   placement: string,
   key: string,
   use: Use<Result>,
-  options?: FencedCall | undefined,
+  options?: FencedCall<Duration> | undefined,
 ]
 
 export function isPlaced<Result>(
@@ -51,9 +52,13 @@ export function isPlaced<Result>(
 }
 
 /** Runs a transaction until it commits, fails or has no time left. */
-export function transact<Result>(parts: TransactionParts, use: Use<Result>, options: FencedCall): Promise<Result> {
+export function transact<Result>(
+  parts: TransactionParts,
+  use: Use<Result>,
+  given: FencedCall<Duration>,
+): Promise<Result> {
   try {
-    checkUse(use, options)
+    const options = checkedUse(use, given)
     return repeat({ parts, end: endOfCall(parts, options), place: undefined, fence: options.fence }, use)
   } catch (error) {
     return Promise.reject(error)
@@ -74,11 +79,11 @@ export async function transactAt<Result>(
   parts: TransactionParts,
   place: Place,
   use: Use<Result>,
-  options: FencedCall,
+  given: FencedCall<Duration>,
 ): Promise<Result> {
   checkName('placement', place.map)
   checkKey(place.key)
-  checkUse(use, options)
+  const options = checkedUse(use, given)
   return await inTurn({ parts, end: endOfCall(parts, options), place, fence: options.fence }, use)
 }
 
@@ -87,19 +92,20 @@ export async function transactForTenant<Result>(
   parts: TransactionParts,
   tenant: string,
   use: Use<Result>,
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<Result> {
   checkTenant(tenant)
   checkFunction('use', use)
-  checkCall('troupe.tenantTransaction', options, CALL_OPTIONS)
+  const options = checkedCall('troupe.tenantTransaction', given, CALL_OPTIONS)
   const place = { map: directoryName('tenants'), key: intervalOfTenant(tenant).from.key }
   return await inTurn({ parts, end: endOfCall(parts, options), place, fence: undefined }, use)
 }
 
-function checkUse(use: Use<unknown>, options: FencedCall): void {
+function checkedUse(use: Use<unknown>, given: FencedCall<Duration>): FencedCall {
   checkFunction('use', use)
-  checkCall('troupe.transaction', options, FENCED_OPTIONS)
+  const options = checkedCall('troupe.transaction', given, FENCED_OPTIONS)
   checkFence(options.fence)
+  return options
 }
 
 /** Transactions with the same place would only make each other run again, so those of one program take turns. */

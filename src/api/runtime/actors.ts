@@ -1,5 +1,6 @@
 /** `troupe.actors`: the calls for actors in the whole cluster. */
 
+import type { Duration } from '../../base/duration.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
@@ -26,13 +27,13 @@ export interface TroupeActors {
    * @example
    * for (const { actors } of await troupe.actors.list()) console.log(actors.filter(({ waiting }) => waiting > 1000))
    */
-  list(options?: CallOptions): Promise<readonly ProgramActors[]>
+  list(options?: CallOptions<Duration>): Promise<readonly ProgramActors[]>
 
   /**
    * Finds actors in the whole cluster by their name or id. Several programs may each have an actor of this name, unless
    * it got the name from `register`. For people and tools.
    */
-  find(name: string, options?: CallOptions): Promise<readonly ActorRef[]>
+  find(name: string, options?: CallOptions<Duration>): Promise<readonly ActorRef[]>
 
   /**
    * Lets other programs of the cluster start actors of these definitions here, with `spawnOn`.
@@ -73,7 +74,7 @@ export interface TroupeActors {
    * @example
    * await troupe.actors.register('billing', await troupe.spawn(billing))
    */
-  register(name: string, actor: ActorRef, options?: CallOptions): Promise<Lock>
+  register(name: string, actor: ActorRef, options?: CallOptions<Duration>): Promise<Lock>
 
   /**
    * Finds the actor with this name in the whole cluster. Undefined if no running actor has it.
@@ -83,7 +84,7 @@ export interface TroupeActors {
    */
   lookup<Definition extends Spawnable>(
     name: string,
-    options?: CallOptions,
+    options?: CallOptions<Duration>,
   ): Promise<ActorRef<HandlersOf<Definition>> | undefined>
 
   /**

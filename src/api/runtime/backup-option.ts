@@ -1,7 +1,8 @@
 /** Reads the option `backup`: a folder or an S3 address, with parameters as in a URL. */
 
 import { badArgument, checkChoice, invalidArgument, unknownName } from '../../base/argument.ts'
-import { readDuration } from '../../base/duration.ts'
+import { millisOf } from '../../base/duration.ts'
+import { renamed } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
 
 export interface BackupSettings {
@@ -19,11 +20,12 @@ export interface BackupSettings {
   readonly region: string | undefined
 }
 
-const PARAMETERS = ['every', 'keep', 'restore', 'key', 'recipient', 'endpoint', 'region']
+const PARAMETERS = ['every', 'retention', 'maxBackups', 'restore', 'key', 'recipient', 'endpoint', 'region']
 const [SHORTEST_MS, LONGEST_MS] = [1000, 30 * 86_400_000]
-const MOST_KEPT = 10_000
+const [USUALLY_KEPT, MOST_KEPT] = [24, 10_000]
+const DIGITS = /^\d+$/
 const LONGEST_TEXT = 16_384
-const FORM = "a folder or an S3 address, such as '/backups?every=1h&keep=7d' or 's3://bucket/prefix'"
+const FORM = "a folder or an S3 address, such as '/backups?every=1h&retention=7d' or 's3://bucket/prefix'"
 
 /** Whether a target is in S3. Otherwise it is a folder. */
 export function isBucket(target: string): boolean {
@@ -39,10 +41,10 @@ export function parseBackup(raw: unknown, name: string): BackupSettings {
   const target = targetOf(place, name)
   checkNames(query, target, name)
   const part = (parameter: string): string => `\`${parameter}\` in ${name}`
-  const { every = '1h', keep = '24', restore = 'manual', key, endpoint, region } = Object.fromEntries(query)
+  const { every = '1h', restore = 'manual', key, endpoint, region } = Object.fromEntries(query)
   const recipients = query.getAll('recipient')
-  const everyMs = readDuration(every) ?? 0
-  if (everyMs < SHORTEST_MS || everyMs > LONGEST_MS)
+  const everyMs = millisOf(every)
+  if (!(everyMs >= SHORTEST_MS && everyMs <= LONGEST_MS))
     throw badArgument(part('every'), "a duration from '1s' to '30d', such as '15m'", every)
   checkChoice(part('restore'), restore, ['automatic', 'manual'])
   const restores = restore === 'automatic'
@@ -52,7 +54,7 @@ export function parseBackup(raw: unknown, name: string): BackupSettings {
     throw badArgument(part('endpoint'), "a URL such as 'https://s3.example.org'", endpoint)
   if (region !== undefined && /[^\w-]/.test(region))
     throw badArgument(part('region'), "a name such as 'eu-west-1'", region)
-  return { target, everyMs, keep: countOf(keep, everyMs, part('keep')), restores, key, recipients, endpoint, region }
+  return { target, everyMs, keep: countOf(query, everyMs, part), restores, key, recipients, endpoint, region }
 }
 
 /** These errors do not show the value, because errors are logged. */
@@ -64,7 +66,7 @@ export function refuseSecrets(texts: readonly string[], name: string): void {
 }
 
 function targetOf(place: string, name: string): string {
-  if (/[&,; ](every|keep|restore|key|recipient)=/.test(place))
+  if (/[&,; ](every|keep|retention|maxBackups|restore|key|recipient)=/.test(place))
     throw badArgument(name, FORM, place, { remedy: "put '?' before the first parameter, and '&' before the others" })
   if (/^s3:\/\/[\w.-]{3,255}(\/|$)/.test(place)) return place.replace(/\/+$/, '')
   // A single letter before the colon is a drive of Windows.
@@ -74,7 +76,7 @@ function targetOf(place: string, name: string): string {
 
 function checkNames(query: URLSearchParams, target: string, name: string): void {
   for (const [parameter, value] of query) {
-    if (!PARAMETERS.includes(parameter))
+    if (!PARAMETERS.includes(parameter) && parameter !== 'keep')
       throw invalidArgument(unknownName(`${name} has no parameter`, parameter, PARAMETERS))
     if (value === '') throw invalidArgument(`\`${parameter}\` in ${name} is empty: give it a value, or leave it out`)
     if (parameter !== 'recipient' && query.getAll(parameter).length > 1)
@@ -85,8 +87,16 @@ function checkNames(query: URLSearchParams, target: string, name: string): void 
 }
 
 /** Turns a duration into a number of backups, so that no clock decides which of them are deleted. */
-function countOf(keep: string, everyMs: Millis, name: string): number {
-  const count = /^\d+$/.test(keep) ? Number(keep) : Math.ceil((readDuration(keep) ?? 0) / everyMs)
+function countOf(query: URLSearchParams, everyMs: Millis, part: (parameter: string) => string): number {
+  const keep = DIGITS.test(query.get('keep') ?? '') ? 'maxBackups' : 'retention'
+  const { retention, maxBackups } = renamed(Object.fromEntries(query), { keep })
+  if (
+    maxBackups !== undefined &&
+    !(DIGITS.test(maxBackups) && Number(maxBackups) >= 1 && Number(maxBackups) <= MOST_KEPT)
+  )
+    throw badArgument(part('maxBackups'), `an integer from 1 to ${MOST_KEPT}`, maxBackups)
+  if (retention === undefined) return Number(maxBackups ?? USUALLY_KEPT)
+  const count = Math.min(Math.ceil(millisOf(retention) / everyMs), Number(maxBackups ?? Number.POSITIVE_INFINITY))
   if (count >= 1 && count <= MOST_KEPT) return count
-  throw badArgument(name, `1 to ${MOST_KEPT} backups, as a number or as a duration such as '7d'`, keep)
+  throw badArgument(part('retention'), `a duration such as '7d' that covers 1 to ${MOST_KEPT} backups`, retention)
 }

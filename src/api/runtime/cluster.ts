@@ -1,11 +1,12 @@
 /** `troupe.cluster`: the calls for operators. */
 
+import type { Duration } from '../../base/duration.ts'
 import type { CallOptions, ClusterStatus, NamedQueue, NamedQueueStats, NamedTopic } from '../../contract/contract.ts'
 import { isHiddenQueue } from '../../contract/convention/death-notice.ts'
 import type { MovePlan } from '../../contract/model/moves.ts'
 import type { LogLevel } from '../../telemetry/log/event.ts'
 import type { ActorSurvey } from '../actor/remote/survey.ts'
-import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../data/call.ts'
+import { CALL_OPTIONS, checkedCall, NO_OPTIONS } from '../data/call.ts'
 import { type LockState, lockState } from '../data/lock/lock.ts'
 import type { CachedParts } from '../data/map/cached-handle.ts'
 import { describeMaps, type NamedMap } from '../data/map/listing.ts'
@@ -51,7 +52,7 @@ export type { NamedMap }
  */
 export interface TroupeCluster {
   /** Describes members, groups and leaders as one node sees them. */
-  status(options?: CallOptions): Promise<ClusterStatus>
+  status(options?: CallOptions<Duration>): Promise<ClusterStatus>
 
   /**
    * Asks each node about itself: its version, process, load, disk and clock, and its distance to the other nodes. For
@@ -79,7 +80,7 @@ export interface TroupeCluster {
    * @example
    * await troupe.cluster.setLogLevel('actor:cart', 'debug')
    */
-  setLogLevel(module: string, level: LogLevel, options?: CallOptions): Promise<readonly string[]>
+  setLogLevel(module: string, level: LogLevel, options?: CallOptions<Duration>): Promise<readonly string[]>
 
   /**
    * Removes a node from the cluster. Other nodes take over its data first, which can take minutes: the call resolves
@@ -99,7 +100,7 @@ export interface TroupeCluster {
    * @example
    * await troupe.cluster.replaceNode('n3')
    */
-  replaceNode(node: string, options?: CallOptions): Promise<void>
+  replaceNode(node: string, options?: CallOptions<Duration>): Promise<void>
 
   /**
    * Lets a cluster with `activation: 'manual'` use the formats of the version to which all its nodes were upgraded. The
@@ -117,7 +118,7 @@ export interface TroupeCluster {
    * @example
    * await troupe.cluster.transferLeadership({ node: 'n3' })
    */
-  transferLeadership(leadership: Leadership, options?: CallOptions): Promise<void>
+  transferLeadership(leadership: Leadership, options?: CallOptions<Duration>): Promise<void>
 
   /**
    * Lists the moves of data that the cluster makes, with their size, and the last ones that have ended. With `adding` or
@@ -148,7 +149,7 @@ export interface TroupeCluster {
   placeTenant(tenant: string, options?: PlaceOptions): Promise<void>
 
   /** Lists the tenants that were placed on nodes, in the order of their names. */
-  placements(options?: CallOptions): Promise<readonly TenantPlacement[]>
+  placements(options?: CallOptions<Duration>): Promise<readonly TenantPlacement[]>
 
   /**
    * Divides a shard of a map that is sharded by ranges: a new shard takes all keys from this one on, up to the next
@@ -158,7 +159,7 @@ export interface TroupeCluster {
    * @example
    * await troupe.cluster.split(events, '2026-07')
    */
-  split(map: OrderedMap, key: string, options?: CallOptions): Promise<void>
+  split(map: OrderedMap, key: string, options?: CallOptions<Duration>): Promise<void>
 
   /**
    * Undoes a split: the shard that begins at this key gives its keys to the shard before it. Programs go on reading and
@@ -167,7 +168,7 @@ export interface TroupeCluster {
    * @example
    * await troupe.cluster.merge(events, '2026-07')
    */
-  merge(map: OrderedMap, key: string, options?: CallOptions): Promise<void>
+  merge(map: OrderedMap, key: string, options?: CallOptions<Duration>): Promise<void>
 
   /**
    * Divides a map with `sharding: 'hash-range'` into so many equal shards, from 1 to 256. Programs go on reading and
@@ -176,7 +177,7 @@ export interface TroupeCluster {
    * @example
    * await troupe.cluster.resize(users, 32)
    */
-  resize(map: OrderedMap, shards: number, options?: CallOptions): Promise<void>
+  resize(map: OrderedMap, shards: number, options?: CallOptions<Duration>): Promise<void>
 
   /**
    * Lists the maps of all kinds that have keys, with their number. Keys that move to another shard are missing from
@@ -185,7 +186,7 @@ export interface TroupeCluster {
    * @example
    * for (const { name, keys } of await troupe.cluster.maps()) console.log(name, keys)
    */
-  maps(options?: CallOptions): Promise<readonly NamedMap[]>
+  maps(options?: CallOptions<Duration>): Promise<readonly NamedMap[]>
 
   /**
    * Moves the keys of a map, or the entities of a definition, to a definition with the same name and another kind,
@@ -198,16 +199,16 @@ export interface TroupeCluster {
   convert(from: Convertible, to: Convertible, options?: ConvertOptions): Promise<Converted>
 
   /** Lists all queues by name, with the placement if they have one: `name` or `name@placement`. */
-  queues(options?: CallOptions): Promise<readonly NamedQueue[]>
+  queues(options?: CallOptions<Duration>): Promise<readonly NamedQueue[]>
 
   /** Counts the messages of all queues and lists their workers, as `queue.stats` does for one queue. */
-  queueStats(options?: CallOptions): Promise<readonly NamedQueueStats[]>
+  queueStats(options?: CallOptions<Duration>): Promise<readonly NamedQueueStats[]>
 
   /** Lists all topics with their rules. */
-  topics(options?: CallOptions): Promise<readonly NamedTopic[]>
+  topics(options?: CallOptions<Duration>): Promise<readonly NamedTopic[]>
 
   /** Lists all locks and offices that are held or waited for. */
-  locks(options?: CallOptions): Promise<readonly LockState[]>
+  locks(options?: CallOptions<Duration>): Promise<readonly LockState[]>
 }
 
 export function clusterCalls(parts: CachedParts, survey: () => ActorSurvey): TroupeCluster {
@@ -248,9 +249,9 @@ export function clusterCalls(parts: CachedParts, survey: () => ActorSurvey): Tro
 function checked<Result>(
   name: keyof TroupeCluster,
   call: (options: CallOptions) => Promise<Result>,
-): (options?: CallOptions) => Promise<Result> {
-  return async (options = NO_OPTIONS) => {
-    checkCall(`troupe.cluster.${name}`, options, CALL_OPTIONS)
+): (options?: CallOptions<Duration>) => Promise<Result> {
+  return async (given = NO_OPTIONS) => {
+    const options = checkedCall(`troupe.cluster.${name}`, given, CALL_OPTIONS)
     return call(options)
   }
 }

@@ -1,5 +1,6 @@
 /** The deprecated names of `Troupe`. Released programs use them, so they keep working, without a warning. */
 
+import type { Duration } from '../../base/duration.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import type { TroupeActors } from './actors.ts'
 import type { TroupeCluster } from './cluster.ts'
@@ -74,7 +75,7 @@ export interface DeprecatedCalls {
 /** Lets a program call `troupe.actors` and `troupe.schedules` themselves. */
 export interface DeprecatedList<Item> {
   /** @deprecated Use `troupe.actors.list` or `troupe.schedules.list`. */
-  (options?: CallOptions): Promise<readonly Item[]>
+  (options?: CallOptions<Duration>): Promise<readonly Item[]>
 }
 
 export interface CallGroups {
@@ -147,8 +148,8 @@ export function defineAliases<Owner>(prototype: Owner, groupsOf: (owner: Owner) 
 /** Returns a function that has the calls of a group, and that stands for `list` itself. */
 export function callable<Calls extends object, Item>(
   name: string,
-  calls: Calls & { list(options?: CallOptions): Promise<readonly Item[]> },
+  calls: Calls & { list(options?: CallOptions<Duration>): Promise<readonly Item[]> },
 ): Calls & DeprecatedList<Item> {
-  const group = Object.assign((options?: CallOptions): Promise<readonly Item[]> => group.list(options), calls)
+  const group = Object.assign((options?: CallOptions<Duration>): Promise<readonly Item[]> => group.list(options), calls)
   return Object.defineProperty(group, 'name', { value: name })
 }

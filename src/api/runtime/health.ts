@@ -1,6 +1,7 @@
 /** The health of a program and its cluster, for load balancers and supervisors. */
 
-import { checkDuration, refuseUnknownOptions } from '../../base/argument.ts'
+import { refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
@@ -28,8 +29,8 @@ export interface Health {
 
 /** Options of `troupe.retire`. */
 export interface RetireOptions {
-  /** How long load balancers may take to notice that the program ends, in milliseconds. Default 5,000. */
-  readonly notice?: Millis
+  /** How long load balancers may take to notice that the program ends. Default `'5s'`. */
+  readonly notice?: Duration
 }
 
 export interface WriteProblem {
@@ -122,10 +123,10 @@ export class HealthChecks {
   async retire(options: RetireOptions): Promise<void> {
     refuseUnknownOptions('troupe.retire', options, RETIRE_OPTIONS)
     const { notice = NOTICE_MS } = options
-    checkDuration('notice', notice)
+    const noticeMs = checkedDuration('notice', notice)
     this.#isRetired = true
     const isProbed = this.#ports.retire() || this.#ports.clock.now() - this.#askedAt < PROBED_MS
-    if (isProbed) await pause(this.#ports, notice)
+    if (isProbed) await pause(this.#ports, noticeMs)
   }
 }
 

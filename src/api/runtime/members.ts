@@ -1,6 +1,7 @@
 /** Changes the members of the cluster: repeats a request until the cluster has carried it out. */
 
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import type { Duration } from '../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { isNodeId } from '../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
@@ -9,16 +10,16 @@ import { pause } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { LeaderChange, MemberChange, MemberProgress } from '../../contract/model/member.ts'
-import { CALL_OPTIONS, checkCall } from '../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../data/call.ts'
 import { retryOutages } from '../data/waiting.ts'
 
-export interface RemoveNodeOptions extends CallOptions {
+export interface RemoveNodeOptions extends CallOptions<Duration> {
   /** Whether the cluster may have fewer than three copies of its data afterwards. Default: false. */
   readonly fewerCopies?: boolean
 }
 
 /** The options of `troupe.cluster.activateVersion`. */
-export interface ActivateOptions extends CallOptions {
+export interface ActivateOptions extends CallOptions<Duration> {
   /** A member that is down, and whose version does not count. It must be upgraded before it can return. */
   readonly without?: string
 }
@@ -84,32 +85,32 @@ export async function removeNode(
   if (given.length === 0 || given.length > MEMBERS_LIMIT)
     throw badArgument('node', `the name of a node, or a list of 1 to ${MEMBERS_LIMIT} names`, nodes)
   const names = [...new Set(given.map((node) => checkNode('node', node)))]
-  checkCall('troupe.cluster.removeNode', call, CALL_OPTIONS)
-  const deadline = deadlineOf(parts, call)
+  const checked = checkedCall('troupe.cluster.removeNode', call, CALL_OPTIONS)
+  const deadline = deadlineOf(parts, checked)
   for (const [at, node] of names.entries()) {
     const others = at + 1 < names.length ? { others: names.slice(at + 1) } : {}
-    await change(parts, { type: 'remove', node, fewerCopies, ...others }, call, deadline)
+    await change(parts, { type: 'remove', node, fewerCopies, ...others }, checked, deadline)
   }
 }
 
-export async function activateVersion(parts: MemberParts, options: ActivateOptions): Promise<void> {
-  checkCall('troupe.cluster.activateVersion', options, ACTIVATE_OPTIONS)
+export async function activateVersion(parts: MemberParts, given: ActivateOptions): Promise<void> {
+  const options = checkedCall('troupe.cluster.activateVersion', given, ACTIVATE_OPTIONS)
   const { without, ...call } = options
   const wanted = { type: 'activate', without: without === undefined ? without : checkNode('without', without) } as const
   await untilDone(parts, call, { ask: (attempt) => parts.driver.nodes.change(wanted, attempt) })
 }
 
-export async function replaceNode(parts: MemberParts, node: string, options: CallOptions): Promise<void> {
-  checkCall('troupe.cluster.replaceNode', options, CALL_OPTIONS)
+export async function replaceNode(parts: MemberParts, node: string, given: CallOptions<Duration>): Promise<void> {
+  const options = checkedCall('troupe.cluster.replaceNode', given, CALL_OPTIONS)
   await change(parts, { type: 'replace', node: checkNode('node', node) }, options, deadlineOf(parts, options))
 }
 
 export async function transferLeadership(
   parts: MemberParts,
   leadership: Leadership,
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<void> {
-  checkCall('troupe.cluster.transferLeadership', options, CALL_OPTIONS)
+  const options = checkedCall('troupe.cluster.transferLeadership', given, CALL_OPTIONS)
   const wanted = readLeadership(leadership)
   const error = ({ replicas }: MemberProgress): TroupeError => {
     const what = `${replicas} ${replicas === 1 ? 'shard has' : 'shards have'} not changed the leader`

@@ -2,6 +2,7 @@
 
 import { badArgument, checkChoice, checkIntegerOrInfinity, invalidArgument } from '../../base/argument.ts'
 import { required } from '../../base/assert.ts'
+import type { Duration } from '../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
@@ -13,12 +14,12 @@ import {
   type MovePlan,
   type PlannedMove,
 } from '../../contract/model/moves.ts'
-import { CALL_OPTIONS, checkCall } from '../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../data/call.ts'
 import { checkNode, goesOnAfter, type MemberParts, untilDone } from './members.ts'
 import { id } from './option-value.ts'
 
 /** Options of `troupe.cluster.moves`. */
-export interface MovesOptions extends CallOptions {
+export interface MovesOptions extends CallOptions<Duration> {
   /** The names of nodes that might join. The plan says what would move then. Nothing changes. */
   readonly adding?: readonly string[]
   /** The names of members that might leave. The plan says what would move then. Nothing changes. */
@@ -28,7 +29,7 @@ export interface MovesOptions extends CallOptions {
 }
 
 /** Options of `troupe.cluster.changeMoves`. */
-export interface ChangeMovesOptions extends MoveChange, CallOptions {}
+export interface ChangeMovesOptions extends MoveChange, CallOptions<Duration> {}
 
 const MOVES_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'adding', 'removing', 'zones'])
 const CHANGE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'action', 'bytesPerSecond', 'concurrency'])
@@ -44,8 +45,8 @@ interface Source {
   readonly bytes: number
 }
 
-export async function planMoves(parts: MemberParts, options: MovesOptions): Promise<MovePlan> {
-  checkCall('troupe.cluster.moves', options, MOVES_OPTIONS)
+export async function planMoves(parts: MemberParts, given: MovesOptions): Promise<MovePlan> {
+  const options = checkedCall('troupe.cluster.moves', given, MOVES_OPTIONS)
   const { adding = [], removing = [], zones = {}, ...call } = options
   const request = {
     type: 'plan',
@@ -78,8 +79,8 @@ export async function planMoves(parts: MemberParts, options: MovesOptions): Prom
   return { ...plan, moves, bytes, durationMs }
 }
 
-export async function changeMoves(parts: MemberParts, options: ChangeMovesOptions): Promise<void> {
-  checkCall('troupe.cluster.changeMoves', options, CHANGE_OPTIONS)
+export async function changeMoves(parts: MemberParts, given: ChangeMovesOptions): Promise<void> {
+  const options = checkedCall('troupe.cluster.changeMoves', given, CHANGE_OPTIONS)
   const { action, bytesPerSecond, concurrency, ...call } = options
   if (action !== undefined) checkChoice('action', action, MOVE_ACTIONS)
   if (bytesPerSecond !== undefined) checkIntegerOrInfinity('bytesPerSecond', bytesPerSecond, LEAST_BYTES_PER_SECOND)

@@ -1,12 +1,14 @@
 /** Asks all nodes of a cluster about themselves, for people and tools. */
 
-import { badArgument, checkChoice, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, checkChoice, checkInteger } from '../../base/argument.ts'
+import { checkedWholeDuration, type Duration } from '../../base/duration.ts'
 import { isTroupeError } from '../../base/error.ts'
+import { renamed } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { LOG_LEVELS, type LogEvent, type LogLevel } from '../../telemetry/log/event.ts'
 import type { NodeAnswers, NodeFacts, NodeQuestion } from '../../telemetry/node/facts.ts'
-import { CALL_OPTIONS, checkCall } from '../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../data/call.ts'
 import type { MemberParts } from './members.ts'
 
 /** How long to wait for the answer of a node. After that, the node counts as silent. */
@@ -15,8 +17,10 @@ const LONGEST_SAMPLE_MS: Millis = 10_000
 const MOST_EVENTS = 2_000
 
 /** Options of `troupe.cluster.nodes`. */
-export interface NodesOptions extends CallOptions {
+export interface NodesOptions extends CallOptions<Duration> {
   /** For how long the nodes count the calls of each key, to find the busiest ones. Default 0: not at all. */
+  readonly sample?: Duration
+  /** @deprecated Use `sample`. */
   readonly sampleMs?: Millis
 }
 
@@ -36,7 +40,7 @@ export interface NodeReport {
 }
 
 /** Options of `troupe.cluster.events`. */
-export interface EventsOptions extends CallOptions {
+export interface EventsOptions extends CallOptions<Duration> {
   /** The level of the least important events to return. Default: all that were logged. */
   readonly level?: LogLevel
   /** The module whose events to return, such as `disk`, or a family of modules: `actor` includes `actor:cart`. */
@@ -59,13 +63,16 @@ export interface Events {
 
 type Answered<Type extends NodeQuestion['type']> = readonly [node: string, answer: NodeAnswers[Type] | undefined]
 
-const NODES_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'sampleMs'])
+const NODES_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'sample'])
 const EVENTS_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'level', 'module', 'after', 'limit'])
 
 export async function askNodes(parts: MemberParts, options: NodesOptions): Promise<readonly NodeReport[]> {
-  checkCall('troupe.cluster.nodes', options, NODES_OPTIONS)
-  const { sampleMs = 0, ...call } = options
-  checkInteger('sampleMs', sampleMs, 0, LONGEST_SAMPLE_MS)
+  const { sample = 0, ...call } = checkedCall(
+    'troupe.cluster.nodes',
+    renamed(options, { sampleMs: 'sample' }),
+    NODES_OPTIONS,
+  )
+  const sampleMs = checkedWholeDuration('sample', sample, 0, LONGEST_SAMPLE_MS)
   const reports = new Map<string, NodeReport>()
   const sent = new Map<string, WallMillis>()
   const question = (node: string): Extract<NodeQuestion, { readonly type: 'facts' }> => {
@@ -83,8 +90,7 @@ export async function askNodes(parts: MemberParts, options: NodesOptions): Promi
 }
 
 export async function askEvents(parts: MemberParts, options: EventsOptions): Promise<Events> {
-  refuseUnknownOptions('troupe.cluster.events', options, EVENTS_OPTIONS)
-  const { level, module, after, limit = 200, ...call } = options
+  const { level, module, after, limit = 200, ...call } = checkedCall('troupe.cluster.events', options, EVENTS_OPTIONS)
   if (level !== undefined) checkChoice('level', level, LOG_LEVELS)
   checkInteger('limit', limit, 1, MOST_EVENTS)
   const positions = readPositions(after)
@@ -107,9 +113,9 @@ export async function setNodesLogLevel(
   parts: MemberParts,
   module: string,
   level: LogLevel,
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<readonly string[]> {
-  checkCall('troupe.cluster.setLogLevel', options, CALL_OPTIONS)
+  const options = checkedCall('troupe.cluster.setLogLevel', given, CALL_OPTIONS)
   if (typeof module !== 'string') throw badArgument('module', "a string, such as 'disk' or '' for all", module)
   checkChoice('level', level, LOG_LEVELS)
   const answers = await askAll(parts, () => ({ type: 'level', module, level }), options)

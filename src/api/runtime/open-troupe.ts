@@ -1,7 +1,8 @@
 import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { BytePool } from '../../base/binary/byte-pool.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { lazy } from '../../base/lazy.ts'
-import { DEFAULT_DRAIN_MS, detached, type Millis } from '../../base/time.ts'
+import { DEFAULT_DRAIN_MS, detached } from '../../base/time.ts'
 import { publicCall, publicCalls } from '../../call/public-call.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
@@ -14,7 +15,7 @@ import { referenceTo } from '../actor/process/reference.ts'
 import { blueprintOf, type SpawnOptions, spawn } from '../actor/process/spawn.ts'
 import { Caches } from '../data/cache/caches.ts'
 import { followedDriver } from '../data/cache/followed-driver.ts'
-import { badFence, CALL_OPTIONS, checkCall, checkFence, type FencedCall, NO_OPTIONS } from '../data/call.ts'
+import { badFence, CALL_OPTIONS, checkedCall, checkFence, type FencedCall, NO_OPTIONS } from '../data/call.ts'
 import { EngineClock } from '../data/engine-clock.ts'
 import { type HandlerName, HotReload } from '../data/hot-reload.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
@@ -254,10 +255,10 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     return this.#workflowsOf().handle(workflow) as never
   }
 
-  transaction<Result>(use: Use<Result>, options?: FencedCall): Promise<Result>
-  transaction<Result>(placement: string, key: string, use: Use<Result>, options?: FencedCall): Promise<Result>
+  transaction<Result>(use: Use<Result>, options?: FencedCall<Duration>): Promise<Result>
+  transaction<Result>(placement: string, key: string, use: Use<Result>, options?: FencedCall<Duration>): Promise<Result>
   transaction<Result>(
-    ...args: [use: Use<Result>, options?: FencedCall | undefined] | PlacedTransaction<Result>
+    ...args: [use: Use<Result>, options?: FencedCall<Duration> | undefined] | PlacedTransaction<Result>
   ): Promise<Result> {
     if (!isPlaced(args)) return transact(this.#parts, args[0], args[1] ?? NO_OPTIONS)
     const [map, key, use, options = NO_OPTIONS] = args
@@ -267,7 +268,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   tenantTransaction<Result>(
     tenant: string,
     use: (transaction: TenantTransaction) => Result | Promise<Result>,
-    options: CallOptions = NO_OPTIONS,
+    options: CallOptions<Duration> = NO_OPTIONS,
   ): Promise<Result> {
     return transactForTenant(this.#parts, tenant, use, options)
   }
@@ -323,15 +324,15 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     )
   }
 
-  async verify(given: Fence | string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
-    checkCall('troupe.verify', options, CALL_OPTIONS)
+  async verify(given: Fence | string, options: CallOptions<Duration> = NO_OPTIONS): Promise<boolean> {
+    const call = checkedCall('troupe.verify', options, CALL_OPTIONS)
     const fence = typeof given === 'string' ? readSequencer(given) : given
     if (fence === undefined) throw badFence(fence)
     checkFence(fence)
-    return this.#parts.driver.locks.verify(fence.name, fence.token, options)
+    return this.#parts.driver.locks.verify(fence.name, fence.token, call)
   }
 
-  lease(options: CallOptions & { readonly ttl?: Millis } = NO_OPTIONS): Promise<Lease> {
+  lease(options: CallOptions<Duration> & { readonly ttl?: Duration } = NO_OPTIONS): Promise<Lease> {
     return openLease(this.#parts, options)
   }
 
@@ -343,7 +344,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     return publicCalls(barrier(this.#parts, name, count))
   }
 
-  once<Result>(name: string, task: () => Result | Promise<Result>, options: CallOptions = NO_OPTIONS): Promise<Result> {
+  once<Result>(
+    name: string,
+    task: () => Result | Promise<Result>,
+    options: CallOptions<Duration> = NO_OPTIONS,
+  ): Promise<Result> {
     return once(this.#parts, name, task, options)
   }
 
@@ -367,14 +372,15 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     return process === undefined ? undefined : (referenceTo(process) as ActorRef<HandlersOf<Definition>>)
   }
 
-  async health(options: CallOptions = NO_OPTIONS): Promise<Health> {
-    checkCall('troupe.health', options, CALL_OPTIONS)
+  async health(given: CallOptions<Duration> = NO_OPTIONS): Promise<Health> {
+    const options = checkedCall('troupe.health', given, CALL_OPTIONS)
     return this.#health.ask(options)
   }
 
   async metrics(options: MetricsOptions = NO_OPTIONS): Promise<MetricsText> {
     refuseUnknownOptions('troupe.metrics', options, METRICS_OPTIONS)
-    return this.#metrics.text(options.accept, options.timeout)
+    const { accept, timeout } = options
+    return this.#metrics.text(accept, typeof timeout === 'string' ? checkedDuration('timeout', timeout) : timeout)
   }
 
   trace<Result>(
@@ -387,8 +393,8 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     return traceWork(this.#parts.tracer, name, work, options.headers)
   }
 
-  async outcome(operationId: string, options: CallOptions = NO_OPTIONS): Promise<OperationOutcome> {
-    checkCall('troupe.outcome', options, CALL_OPTIONS)
+  async outcome(operationId: string, given: CallOptions<Duration> = NO_OPTIONS): Promise<OperationOutcome> {
+    const options = checkedCall('troupe.outcome', given, CALL_OPTIONS)
     if (typeof operationId !== 'string')
       throw badArgument('operationId', 'the string in `error.details.operationId`', operationId)
     return knownOutcome(operationId) ?? this.#parts.driver.outcome(operationId, options)
@@ -401,9 +407,8 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   async drain(options: DrainOptions = NO_OPTIONS): Promise<void> {
     refuseUnknownOptions('troupe.drain', options, DRAIN_OPTIONS)
     const { timeout = DEFAULT_DRAIN_MS } = options
-    if (!(typeof timeout === 'number' && timeout >= 0))
-      throw badArgument('timeout', 'a number of milliseconds of at least 0', timeout)
-    await outside(this.#parts, () => this.#ending.drain(timeout))
+    const timeoutMs = checkedDuration('timeout', timeout, 0, Number.POSITIVE_INFINITY)
+    await outside(this.#parts, () => this.#ending.drain(timeoutMs))
   }
 
   close(): Promise<void> {

@@ -16,6 +16,7 @@ import {
   copies,
   driver,
   drivers,
+  duration,
   entities,
   id,
   integer,
@@ -25,7 +26,6 @@ import {
   memory,
   names,
   namespace,
-  number,
   oneOf,
   secret,
   text,
@@ -64,7 +64,7 @@ export interface OptionValues extends Defaults {
   readonly tlsKey: string
   readonly tlsAuthority: string
   readonly copies: number
-  readonly takeOverAfterMs: Millis
+  readonly takeOverAfter: Millis
   readonly backup: BackupSettings
   readonly memory: number
   readonly memoryMb: number
@@ -86,7 +86,7 @@ export interface Defaults {
   readonly join: readonly Address[]
   /** The addresses of a cluster's nodes. Not empty: this process is a client, and starts no node. */
   readonly connect: readonly Address[]
-  readonly waitForClusterMs: Millis
+  readonly waitForCluster: Millis
   /** `''` for none. */
   readonly namespace: string
   readonly durability: Durability
@@ -97,8 +97,8 @@ export interface Defaults {
   readonly balancing: Trigger
   readonly reads: ReadProof
   readonly engine: EngineMode
-  readonly electionTimeoutMs: Millis
-  readonly heartbeatMs: Millis
+  readonly electionTimeout: Millis
+  readonly heartbeatInterval: Millis
   readonly httpHosts: readonly string[]
   readonly logLevel: LevelTable
   readonly logFormat: LogFormat
@@ -110,7 +110,7 @@ export interface Defaults {
 export const DEFAULTS: Defaults = {
   join: [],
   connect: [],
-  waitForClusterMs: 0,
+  waitForCluster: 0,
   namespace: '',
   durability: 'disk',
   shards: 16,
@@ -120,8 +120,8 @@ export const DEFAULTS: Defaults = {
   balancing: 'automatic',
   reads: 'quorum',
   engine: 'thread',
-  electionTimeoutMs: 1000,
-  heartbeatMs: 50,
+  electionTimeout: 1000,
+  heartbeatInterval: 50,
   httpHosts: [],
   logLevel: DEFAULT_LEVELS,
   logFormat: 'text',
@@ -131,6 +131,14 @@ export const DEFAULTS: Defaults = {
 }
 
 export type OptionName = keyof OptionValues
+
+/** The former names of options. Their variables and flags keep working too. */
+export const FORMER_NAMES: Readonly<Record<string, OptionName>> = {
+  waitForClusterMs: 'waitForCluster',
+  takeOverAfterMs: 'takeOverAfter',
+  electionTimeoutMs: 'electionTimeout',
+  heartbeatMs: 'heartbeatInterval',
+}
 
 export interface Option<Value> {
   /**
@@ -210,16 +218,15 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     cost: 'Each call crosses the network. A client that starts or stops costs the cluster nothing.',
     read: addresses,
   },
-  waitForClusterMs: {
+  waitForCluster: {
     kind: 'number',
-    type: 'number, 0 to Infinity',
-    unit: 'ms',
+    type: 'duration, 0 to Infinity',
     default: '0 (no wait)',
-    variable: 'TROUPE_WAIT_FOR_CLUSTER_MS',
+    variable: 'TROUPE_WAIT_FOR_CLUSTER',
     meaning:
       'How long `open` waits until the cluster takes writes, with `join` or `connect`. Then it fails with `NO_QUORUM` or `UNREACHABLE`, and names the missing nodes. With any engine, it also waits while `troupe migrate` fills it.',
     cost: 'Without it, `open` does not wait for other nodes, and calls fail if these take longer than the `timeout`. With it, a program that opens several nodes must open them at the same time.',
-    read: number(0, Number.POSITIVE_INFINITY),
+    read: duration(0, Number.POSITIVE_INFINITY),
   },
   node: {
     kind: 'text',
@@ -350,16 +357,15 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     cost: "With 'automatic', replicas can come and go without an operator, but each must have room for all data.",
     read: oneOf('manual', 'automatic'),
   },
-  takeOverAfterMs: {
+  takeOverAfter: {
     kind: 'number',
-    type: 'number, 10000 to 2592000000',
-    unit: 'ms',
-    default: '30000 with automatic `roles`; otherwise 300000 after an orderly stop, and never after a crash',
-    variable: 'TROUPE_TAKE_OVER_AFTER_MS',
+    type: 'duration, 10s to 30d',
+    default: '30s with automatic `roles`; otherwise 5m after an orderly stop, and never after a crash',
+    variable: 'TROUPE_TAKE_OVER_AFTER',
     meaning:
       'How long a node may stay away before the others take over its copies of the data, if there are enough others. The node can still return. Set it on all nodes.',
     cost: 'Lower: the data has all its copies again sooner, but also moves when a machine is only restarted.',
-    read: number(10_000, 2_592_000_000),
+    read: duration('10s', '30d'),
   },
   rejoin: {
     kind: 'text',
@@ -410,26 +416,24 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     cost: "'inline' saves each call the way to another thread and back, which takes as long as a write to a fast disk. In return the engine waits for your code and your code for the disk, and a handler that computes for a second makes the node lose its leaderships. Use it for a single node.",
     read: oneOf('thread', 'inline'),
   },
-  electionTimeoutMs: {
+  electionTimeout: {
     kind: 'number',
-    type: 'number, 100 to 60000',
-    unit: 'ms',
-    default: '1000',
-    variable: 'TROUPE_ELECTION_TIMEOUT_MS',
+    type: 'duration, 100ms to 1m',
+    default: '1s',
+    variable: 'TROUPE_ELECTION_TIMEOUT',
     meaning: 'How long a follower hears nothing from its leader before it starts an election.',
     cost: 'Lower: a failed leader is replaced sooner, but so are healthy leaders after a long pause (garbage collection, a busy machine).',
-    read: number(100, 60_000),
+    read: duration('100ms', '1m'),
   },
-  heartbeatMs: {
+  heartbeatInterval: {
     kind: 'number',
-    type: 'number, 10 to 10000',
-    unit: 'ms',
-    default: '50',
-    variable: 'TROUPE_HEARTBEAT_MS',
+    type: 'duration, 10ms to 10s',
+    default: '50ms',
+    variable: 'TROUPE_HEARTBEAT_INTERVAL',
     meaning:
-      'How often a leader repeats messages that a follower has not confirmed. At most a third of `electionTimeoutMs`.',
+      'How often a leader repeats messages that a follower has not confirmed. At most a third of `electionTimeout`.',
     cost: 'Lower: lost messages are repeated sooner, for more packets.',
-    read: number(10, 10_000),
+    read: duration('10ms', '10s'),
   },
   memory: {
     kind: 'text',
@@ -457,7 +461,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none',
     variable: 'TROUPE_BACKUP',
     meaning:
-      'The folder or S3 address to which the cluster backs itself up, such as `s3://bucket/shop?every=1h&keep=7d`. Add `key=FILE` to encrypt, and `restore=automatic` to start a new cluster from the newest backup. Set it on all nodes.',
+      'The folder or S3 address to which the cluster backs itself up, such as `s3://bucket/shop?every=1h&retention=7d`. Add `key=FILE` to encrypt, and `restore=automatic` to start a new cluster from the newest backup. Set it on all nodes.',
     cost: 'Each node runs one more thread, with 20 to 40 MB of memory. Writes wait for some milliseconds during each backup. S3 needs the package `@aws-sdk/client-s3`.',
     read: (raw, name) => parseBackup(raw, name),
   },

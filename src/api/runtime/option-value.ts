@@ -1,7 +1,9 @@
 /** Reads the values of options, and checks them. `name` is the option or variable that an error names. */
 
 import { badArgument, checkChoice, checkInteger, invalidArgument } from '../../base/argument.ts'
+import { checkedDuration, type Duration, millisOf } from '../../base/duration.ts'
 import { isNodeId, type NodeId } from '../../base/identity.ts'
+import type { Millis } from '../../base/time.ts'
 import type { FacetDriver } from '../../contract/contract.ts'
 import { isNamespace } from '../../contract/convention/namespace.ts'
 import { acceptDriver } from '../../contract/middleware/complete.ts'
@@ -62,11 +64,8 @@ export function oneOf<const Choice extends string>(...choices: Choice[]): Reader
   }
 }
 
-export function number(least: number, most: number): Reader<number> {
-  return (raw, name) => {
-    if (typeof raw === 'number' && raw >= least && raw <= most) return raw
-    throw badArgument(name, `a number from ${least} to ${most}`, raw)
-  }
+export function duration(least: Duration, most: Duration): Reader<Millis> {
+  return (raw, name) => checkedDuration(name, raw, millisOf(least), millisOf(most))
 }
 
 /** The least and the most memory of a node, in MB. */

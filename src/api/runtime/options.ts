@@ -1,7 +1,9 @@
 /** Turns the options of `open` and the environment variables into checked settings. */
 
-import { badArgument, invalidArgument, refuseUnknownOptions, unknownName } from '../../base/argument.ts'
+import { badArgument, defined, invalidArgument, refuseUnknownOptions, unknownName } from '../../base/argument.ts'
+import type { Duration } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
+import { eitherName, renamed } from '../../base/former-names.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Driver, FacetDriver } from '../../contract/contract.ts'
@@ -15,6 +17,7 @@ import {
   type Defaults,
   type Durability,
   type EngineMode,
+  FORMER_NAMES,
   type LogFormat,
   OPTIONS,
   type OptionName,
@@ -50,9 +53,11 @@ export interface OpenOptions extends LogOptions {
   /** The addresses `host:port` of some nodes. The process is then a client of their cluster, and starts no node. */
   readonly connect?: readonly string[]
   /**
-   * How long `open` waits until the cluster takes writes, in milliseconds or `Infinity`. Its error then names the missing
-   * nodes. It also waits while `troupe migrate` fills the engine. Default 0: `open` does not wait.
+   * How long `open` waits until the cluster takes writes. It may be `Infinity`. Its error then names the missing nodes. It
+   * also waits while `troupe migrate` fills the engine. Default 0: `open` does not wait.
    */
+  readonly waitForCluster?: Duration
+  /** @deprecated Use `waitForCluster`. */
   readonly waitForClusterMs?: Millis
   /**
    * The name of the node, 1 to 64 characters of `A–Z a–z 0–9 . _ -`. Default: a random name, which is kept in
@@ -105,9 +110,11 @@ export interface OpenOptions extends LogOptions {
    */
   readonly roles?: Trigger
   /**
-   * How long a node may stay away before the others take over its copies of the data, in milliseconds. Default: 30 s with
-   * automatic `roles`; otherwise five minutes after an orderly stop, and for ever after a crash.
+   * How long a node may stay away before the others take over its copies of the data. Default: 30 s with automatic
+   * `roles`; otherwise five minutes after an orderly stop, and for ever after a crash.
    */
+  readonly takeOverAfter?: Duration
+  /** @deprecated Use `takeOverAfter`. */
   readonly takeOverAfterMs?: Millis
   /**
    * Whether a member that returns with an empty data directory joins again by itself, or only after `troupe replace`.
@@ -128,9 +135,13 @@ export interface OpenOptions extends LogOptions {
   readonly reads?: ReadProof
   /** Where the engine runs: in a thread of its own, or on the event loop of the application. Default `'thread'`. */
   readonly engine?: EngineMode
-  /** How long a follower hears nothing from its leader before it starts an election, in milliseconds. Default 1000. */
+  /** How long a follower hears nothing from its leader before it starts an election. Default `'1s'`. */
+  readonly electionTimeout?: Duration
+  /** @deprecated Use `electionTimeout`. */
   readonly electionTimeoutMs?: Millis
-  /** How often a leader repeats unconfirmed messages, in milliseconds. Default 50. */
+  /** How often a leader repeats unconfirmed messages. Default `'50ms'`. */
+  readonly heartbeatInterval?: Duration
+  /** @deprecated Use `heartbeatInterval`. */
   readonly heartbeatMs?: Millis
   /**
    * How much memory the process of the node may use, such as `'512 MB'`. Beyond that, maps and waiting messages are on
@@ -143,7 +154,7 @@ export interface OpenOptions extends LogOptions {
    */
   readonly memoryMb?: number
   /**
-   * The folder or S3 address to which the cluster backs itself up, such as `'s3://bucket/shop?every=1h&keep=7d'`. Further
+   * The folder or S3 address to which the cluster backs itself up, such as `'s3://bucket/shop?every=1h&retention=7d'`. Further
    * parameters are `restore=automatic`, `key`, `recipient`, `endpoint` and `region`. Default: no backups.
    */
   readonly backup?: string
@@ -193,7 +204,9 @@ export type ServerOptions = Pick<OpenOptions, 'http' | 'httpHosts' | 'secret' | 
 export interface DriverOptions<Given extends FacetDriver = FacetDriver> extends LogOptions, ServerOptions {
   /** The driver of the engine that keeps the data. */
   readonly driver: Given
-  /** How long `open` waits while `troupe migrate` fills the engine, in milliseconds or `Infinity`. Default 0. */
+  /** How long `open` waits while `troupe migrate` fills the engine. It may be `Infinity`. Default 0. */
+  readonly waitForCluster?: Duration
+  /** @deprecated Use `waitForCluster`. */
   readonly waitForClusterMs?: Millis
   /** The namespace of this application. */
   readonly namespace?: string
@@ -234,6 +247,12 @@ export type Environment = Readonly<Record<string, string | undefined>>
 const NAMES = Object.keys(OPTIONS) as readonly OptionName[]
 const KNOWN: ReadonlySet<string> = new Set(NAMES)
 const VARIABLE_PREFIX = 'TROUPE_'
+const FORMER_VARIABLES: ReadonlyMap<string, OptionName> = new Map(
+  Object.entries(FORMER_NAMES).map(([former, name]) => [
+    VARIABLE_PREFIX + former.replace(/[A-Z]/g, '_$&').toUpperCase(),
+    name,
+  ]),
+)
 /**
  * Matches variables of Kubernetes, which sets some for each service in every pod. Those of a service named `troupe` or
  * `troupe-…` have our prefix, and are ignored.
@@ -243,7 +262,7 @@ const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//
 const DEFAULT_LISTEN = '127.0.0.1:7400'
 /** The options that every program can have, whatever engine it uses. */
 const PROGRAM_OPTIONS = [
-  'waitForClusterMs',
+  'waitForCluster',
   'namespace',
   'entities',
   'workflows',
@@ -269,7 +288,7 @@ const CLIENT_OPTIONS: ReadonlySet<OptionName> = new Set([
 /** The variables of a client that the code opens. The HTTP address in the same environment is that of a node. */
 const CLIENT_VARIABLES: ReadonlySet<OptionName> = new Set([
   'connect',
-  'waitForClusterMs',
+  'waitForCluster',
   'cluster',
   'namespace',
   ...CREDENTIAL_OPTIONS,
@@ -291,8 +310,9 @@ export function parseOptions(
   options: OpenOptions | DriverOptions | DriversOptions = {},
   environment: Environment = {},
 ): Settings {
-  refuseUnknownOptions('open', options, KNOWN)
-  const given = readOptions(options)
+  const current = renamed(options, FORMER_NAMES)
+  refuseUnknownOptions('open', current, KNOWN)
+  const given = readOptions(current)
   if (given.driver !== undefined) refuseBeside('driver', given, DRIVER_OPTIONS)
   if ((given.driver ?? given.drivers) !== undefined && !startsEngine(given)) return withoutEngine(given, environment)
   const complete = { ...ofTheSameRole(readEnvironment(withoutAddress(environment, given)), given), ...given }
@@ -360,10 +380,10 @@ function readOptions(options: Readonly<Partial<Record<OptionName, unknown>>>): G
  */
 function readEnvironment(environment: Environment): Given {
   const byVariable = new Map(NAMES.map((name) => [OPTIONS[name].variable, name]))
-  const given: Record<string, unknown> = {}
+  const values = new Map<string | undefined, unknown>()
   for (const [variable, text] of Object.entries(environment)) {
     if (!variable.startsWith(VARIABLE_PREFIX) || text === undefined || text === '') continue
-    const name = byVariable.get(variable)
+    const name = byVariable.get(variable) ?? FORMER_VARIABLES.get(variable)
     if (name === undefined && isOfService(variable, text)) continue
     if (name === undefined) {
       const known = [...byVariable.keys()].filter((candidate) => candidate !== undefined)
@@ -374,9 +394,12 @@ function readEnvironment(environment: Environment): Given {
     // A secret may end with blanks.
     const trimmed = name === 'secret' ? text : text.trim()
     if (trimmed.includes('\ufffd')) throw badArgument(variable, 'a text in UTF-8', trimmed)
-    if (trimmed !== '') given[name] = read(parsedAs(kind, trimmed), variable)
+    if (trimmed !== '') values.set(variable, read(parsedAs(kind, trimmed), variable))
   }
-  return given
+  const given = Object.fromEntries(NAMES.map((name) => [name, values.get(OPTIONS[name].variable)]))
+  for (const [former, name] of FORMER_VARIABLES)
+    given[name] = eitherName(OPTIONS[name].variable ?? name, given[name], former, values.get(former))
+  return defined(given)
 }
 
 function isOfService(variable: string, text: string): boolean {
@@ -419,14 +442,18 @@ function refuseBeside(mode: OptionName, given: Given, allowed: ReadonlySet<Optio
 }
 
 function checkSettings(settings: Settings): void {
-  const { dataDir, durability, electionTimeoutMs, heartbeatMs } = settings
+  const { dataDir, durability, electionTimeout, heartbeatInterval } = settings
   if (dataDir === undefined && durability !== 'memory') {
     throw badArgument('durability', "'memory' without `dataDir`", durability, {
       remedy: 'set `dataDir` (or TROUPE_DATA_DIR), or leave `durability` out',
     })
   }
-  if (heartbeatMs * 3 > electionTimeoutMs) {
-    throw badArgument('heartbeatMs', `at most a third of \`electionTimeoutMs\` (${electionTimeoutMs})`, heartbeatMs)
+  if (heartbeatInterval * 3 > electionTimeout) {
+    throw badArgument(
+      'heartbeatInterval',
+      `at most a third of \`electionTimeout\` (${electionTimeout} ms)`,
+      heartbeatInterval,
+    )
   }
   checkCredentials(settings)
   checkReach(settings)

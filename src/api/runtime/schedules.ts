@@ -1,5 +1,6 @@
 /** `troupe.schedules`: the calls for schedules that are set. */
 
+import type { Duration } from '../../base/duration.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { CallOptions, Sent } from '../../contract/contract.ts'
 import { NO_OPTIONS } from '../data/call.ts'
@@ -16,20 +17,20 @@ import { listSchedules, pauseSchedule, removeSchedule, type ScheduleState } from
  */
 export interface TroupeSchedules {
   /** Lists all schedules, with the next due time and the missed times of each. */
-  list(options?: CallOptions): Promise<readonly ScheduleState[]>
+  list(options?: CallOptions<Duration>): Promise<readonly ScheduleState[]>
 
   /** Deletes a schedule. Resolves with false if the schedule does not exist. */
-  remove(queue: { readonly name: string }, id: string, options?: CallOptions): Promise<boolean>
+  remove(queue: { readonly name: string }, id: string, options?: CallOptions<Duration>): Promise<boolean>
 
   /**
    * Pauses a schedule until `resume`, even if a program sets it again. Times that pass meanwhile are missed,
    * and the option `missed` applies to them when the schedule is resumed. Resolves with false if the schedule does not
    * exist.
    */
-  pause(queue: { readonly name: string }, id: string, options?: CallOptions): Promise<boolean>
+  pause(queue: { readonly name: string }, id: string, options?: CallOptions<Duration>): Promise<boolean>
 
   /** Resumes a paused schedule. Resolves with false if the schedule does not exist. */
-  resume(queue: { readonly name: string }, id: string, options?: CallOptions): Promise<boolean>
+  resume(queue: { readonly name: string }, id: string, options?: CallOptions<Duration>): Promise<boolean>
 
   /**
    * Returns the next times of a schedule in milliseconds since 1970, at most `count` (default 5); none while the
@@ -39,14 +40,14 @@ export interface TroupeSchedules {
   nextFirings(
     queue: { readonly name: string },
     id: string,
-    options?: CallOptions & { readonly count?: number },
+    options?: CallOptions<Duration> & { readonly count?: number },
   ): Promise<readonly WallMillis[] | undefined>
 
   /**
    * Sends the message of a schedule now, even if the schedule is paused. Its times stay as they are. Resolves with
    * undefined if the schedule does not exist.
    */
-  trigger(queue: { readonly name: string }, id: string, options?: CallOptions): Promise<Sent | undefined>
+  trigger(queue: { readonly name: string }, id: string, options?: CallOptions<Duration>): Promise<Sent | undefined>
 
   /**
    * Sends the messages of a schedule for its past times in a range, at most 1,000 and the oldest first. A time that got
@@ -60,7 +61,7 @@ export interface TroupeSchedules {
     queue: { readonly name: string },
     id: string,
     range: BackfillRange,
-    options?: CallOptions,
+    options?: CallOptions<Duration>,
   ): Promise<readonly WallMillis[] | undefined>
 }
 

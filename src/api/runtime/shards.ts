@@ -1,6 +1,7 @@
 /** Changes the shards of maps: splits, merges and resizes them, and places tenants. */
 
 import { badArgument, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import type { Duration } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
 import { SLOTS, startOfSlot } from '../../base/key/hash-range.ts'
 import { compareKeys } from '../../base/key/key-order.ts'
@@ -9,7 +10,7 @@ import { tenantOf } from '../../base/key/tenant.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, ClusterStatus } from '../../contract/contract.ts'
 import type { MemberChange, MemberProgress } from '../../contract/model/member.ts'
-import { CALL_OPTIONS, checkCall } from '../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../data/call.ts'
 import { checkKey, checkTenant } from '../data/key.ts'
 import type { MapDefinition } from '../data/map/map.ts'
 import { checkNode, deadlineOf, goesOnAfter, type MemberParts, untilDone } from './members.ts'
@@ -21,9 +22,9 @@ export type OrderedMap = Pick<MapDefinition<unknown>, 'kind' | 'name'>
 export async function changeRanges(
   parts: MemberParts,
   { type, map, key }: { readonly type: 'split' | 'merge'; readonly map: OrderedMap; readonly key: string },
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<void> {
-  checkCall(`troupe.cluster.${type}`, options, CALL_OPTIONS)
+  const options = checkedCall(`troupe.cluster.${type}`, given, CALL_OPTIONS)
   const name = map?.name
   const rule = "a map that is defined with `sharding: 'range'`"
   if (typeof name !== 'string') throw badArgument('map', rule, map, { remedy: 'pass the result of `defineMap`' })
@@ -54,9 +55,9 @@ async function moveKeys(
 export async function resizeMap(
   parts: MemberParts,
   { map, shards }: { readonly map: OrderedMap; readonly shards: number },
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<void> {
-  checkCall('troupe.cluster.resize', options, CALL_OPTIONS)
+  const options = checkedCall('troupe.cluster.resize', given, CALL_OPTIONS)
   const name = map?.name
   if (typeof name !== 'string' || !isHashRanged(name))
     throw badArgument('map', "a map that is defined with `sharding: 'hash-range'`", name ?? map)
@@ -79,7 +80,7 @@ function middlesFirst(from: number, until: number): readonly number[] {
 }
 
 /** Options of `troupe.cluster.placeTenant`. */
-export interface PlaceOptions extends CallOptions {
+export interface PlaceOptions extends CallOptions<Duration> {
   /** The node that is to lead the tenant's shard. Default: any node, as the cluster chooses. */
   readonly on?: string
 }
@@ -102,7 +103,7 @@ const PLACE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'on'])
 export async function placeTenant(parts: MemberParts, tenant: string, options: PlaceOptions): Promise<void> {
   refuseUnknownOptions('troupe.cluster.placeTenant', options, PLACE_OPTIONS)
   const { on, ...call } = options
-  checkCall('troupe.cluster.placeTenant', call, CALL_OPTIONS)
+  const checked = checkedCall('troupe.cluster.placeTenant', call, CALL_OPTIONS)
   checkTenant(tenant)
   const place = { type: 'place', tenant, ...(on === undefined ? {} : { node: checkNode('on', on) }) } as const
   let isWaiting = false
@@ -112,8 +113,8 @@ export async function placeTenant(parts: MemberParts, tenant: string, options: P
     return progress
   }
   const late = `${tenant} is still on its way to ${on ?? 'its place'}: the cluster goes on moving it`
-  const limit = { deadline: deadlineOf(parts, call), error: () => new TroupeError('TIMEOUT', late) }
-  await untilDone(parts, call, { ask, limit })
+  const limit = { deadline: deadlineOf(parts, checked), error: () => new TroupeError('TIMEOUT', late) }
+  await untilDone(parts, checked, { ask, limit })
 }
 
 /** The tenants that were placed, in the order of their names. */

@@ -1,5 +1,6 @@
 /** Derives from the type of a driver which calls of `Troupe` it supports. */
 
+import type { Duration } from '../../base/duration.ts'
 import type { ExpiryOptions, FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
 import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { MapDefinition, TroupeMap } from '../data/map/map.ts'
@@ -201,7 +202,7 @@ export type TroupeWith<
           WithoutOptions<
             TroupeMap<Value, Input>,
             'set' | 'delete',
-            LackedOptions<'maps', Lacks> | ('expiry' extends Has ? never : keyof ExpiryOptions)
+            LackedOptions<'maps', Lacks> | ('expiry' extends Has ? never : keyof ExpiryOptions<Duration>)
           >,
           FacetNeeds['map'],
           Has

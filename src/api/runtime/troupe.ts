@@ -1,4 +1,4 @@
-import type { Millis } from '../../base/time.ts'
+import type { Duration } from '../../base/duration.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
@@ -46,18 +46,18 @@ export interface TraceOptions {
 /** Options of `troupe.drain`. */
 export interface DrainOptions {
   /**
-   * How long running handlers and writes may take to finish, in milliseconds. Default 25,000, which fits into the 30 s
-   * that supervisors usually allow.
+   * How long running handlers and writes may take to finish. Default `'25s'`, which fits into the 30 s that supervisors
+   * usually allow.
    */
-  readonly timeout?: Millis
+  readonly timeout?: Duration
 }
 
 /** Options of `troupe.metrics`. */
 export interface MetricsOptions {
   /** The header `accept` of the request, which chooses between the text formats of Prometheus. */
   readonly accept?: string | undefined
-  /** How long the node of this process may take to add its part, in milliseconds. Default 2000. */
-  readonly timeout?: Millis
+  /** How long the node of this process may take to add its part. Default `'2s'`. */
+  readonly timeout?: Duration
 }
 
 /** The answer to a request for metrics. */
@@ -89,7 +89,7 @@ export interface Troupe extends DeprecatedCalls {
    * share a name must give it the same rule.
    *
    * @example
-   * const logins = troupe.rateLimit('logins', { limit: 5, per: 60_000 })
+   * const logins = troupe.rateLimit('logins', { limit: 5, per: '1m' })
    * const { allowed, retryAfter } = await logins.take(address)
    */
   rateLimit(name: string, options: RateLimitOptions): RateLimiter
@@ -150,7 +150,7 @@ export interface Troupe extends DeprecatedCalls {
    */
   transaction<Result>(
     use: (transaction: Transaction) => Result | Promise<Result>,
-    options?: CallOptions & { readonly fence?: Fence },
+    options?: CallOptions<Duration> & { readonly fence?: Fence },
   ): Promise<Result>
   /**
    * The same, with a hint: the transaction commits in the shard of this key of a `placement`. A program's transactions
@@ -160,7 +160,7 @@ export interface Troupe extends DeprecatedCalls {
     placement: string,
     key: string,
     use: (transaction: Transaction) => Result | Promise<Result>,
-    options?: CallOptions & { readonly fence?: Fence },
+    options?: CallOptions<Duration> & { readonly fence?: Fence },
   ): Promise<Result>
 
   /**
@@ -176,7 +176,7 @@ export interface Troupe extends DeprecatedCalls {
   tenantTransaction<Result>(
     tenant: string,
     use: (transaction: TenantTransaction) => Result | Promise<Result>,
-    options?: CallOptions,
+    options?: CallOptions<Duration>,
   ): Promise<Result>
 
   /**
@@ -275,16 +275,16 @@ export interface Troupe extends DeprecatedCalls {
    * Asks whether the lock with this token is still held. Use this where you cannot keep the highest token that you have
    * seen. The lock may be lost right after the answer.
    */
-  verify(fence: Fence | string, options?: CallOptions): Promise<boolean>
+  verify(fence: Fence | string, options?: CallOptions<Duration>): Promise<boolean>
   /**
    * Creates a lease to which keys can be attached. The keys are deleted when the lease ends: by `end`, or when its
-   * process has been out of touch for `ttl` milliseconds (default 10,000, at least 1,000).
+   * process has been out of touch for `ttl` (default `'10s'`, at least `'1s'`).
    *
    * @example
-   * const lease = await troupe.lease({ ttl: 5_000 })
+   * const lease = await troupe.lease({ ttl: '5s' })
    * await lease.set(online, 'node-1', { address })
    */
-  lease(options?: CallOptions & { readonly ttl?: Millis }): Promise<Lease>
+  lease(options?: CallOptions<Duration> & { readonly ttl?: Duration }): Promise<Lease>
   /**
    * Returns a latch, which opens after `count` steps and stays open.
    *
@@ -296,7 +296,7 @@ export interface Troupe extends DeprecatedCalls {
    * Returns a barrier, which lets `count` parties continue together, round after round.
    *
    * @example
-   * await troupe.barrier('round', 3).arrive({ timeout: 60_000 })
+   * await troupe.barrier('round', 3).arrive({ timeout: '1m' })
    */
   barrier(name: string, count: number): Barrier
   /**
@@ -312,7 +312,7 @@ export interface Troupe extends DeprecatedCalls {
    * @example
    * await troupe.once('migration-7', () => migrate())
    */
-  once<Result>(name: string, task: () => Result | Promise<Result>, options?: CallOptions): Promise<Result>
+  once<Result>(name: string, task: () => Result | Promise<Result>, options?: CallOptions<Duration>): Promise<Result>
 
   /**
    * Starts an actor in this program, and resolves with a reference to it when its start has succeeded. Otherwise the
@@ -349,7 +349,7 @@ export interface Troupe extends DeprecatedCalls {
    * const { isReady } = await troupe.health()
    * response.writeHead(isReady ? 200 : 503).end()
    */
-  health(options?: CallOptions): Promise<Health>
+  health(options?: CallOptions<Duration>): Promise<Health>
 
   /** The calls for operators: they describe the cluster, list its data, and change its members and shards. */
   readonly cluster: TroupeCluster
@@ -380,7 +380,7 @@ export interface Troupe extends DeprecatedCalls {
    * @example
    * if (isTroupeError(error, 'OUTCOME_UNKNOWN')) await troupe.outcome(error.details.operationId)
    */
-  outcome(operationId: string, options?: CallOptions): Promise<OperationOutcome>
+  outcome(operationId: string, options?: CallOptions<Duration>): Promise<OperationOutcome>
 
   /**
    * An abort signal that aborts when the Troupe begins to drain or close (the reason is a `CLOSED` error), or when its
@@ -390,7 +390,7 @@ export interface Troupe extends DeprecatedCalls {
 
   /**
    * Lets health checks fail, while everything else still works, so that load balancers send no more requests.
-   * `handleSignals` calls this first. Resolves after `notice` milliseconds, or at once if nobody has asked for the
+   * `handleSignals` calls this first. Resolves after `notice`, or at once if nobody has asked for the
    * health within the last minute. Default `notice`: 5,000.
    */
   retire(options?: RetireOptions): Promise<void>

@@ -3,15 +3,15 @@
 import type { Millis } from '../../base/time.ts'
 import type { TracedCall } from '../../telemetry/span.ts'
 
-/** Options of every call. */
-export interface CallOptions {
+/** Options of every call. Applications give `CallOptions<Duration>`, and drivers get milliseconds. */
+export interface CallOptions<Time = Millis> {
   /**
    * Aborts the call, which then rejects with the signal's reason, or with `OUTCOME_UNKNOWN` if a write was already
    * sent.
    */
   readonly signal?: AbortSignal
-  /** The call fails after this many milliseconds; default 10,000. */
-  readonly timeout?: Millis
+  /** The call fails after this time. Default 10 seconds. */
+  readonly timeout?: Time
 }
 
 /** The options with which Troupe itself calls a driver. */

@@ -57,15 +57,15 @@ export interface KeyReadOptions extends ReadOptions {
 }
 
 /** When a written key expires. Without these options it never does. */
-export interface ExpiryOptions {
-  /** The time to live: the key expires this many milliseconds after the write. */
-  readonly ttl?: Millis
+export interface ExpiryOptions<Time = Millis> {
+  /** The time to live: the key expires this long after the write. */
+  readonly ttl?: Time
   /** Whether a present key keeps its own end, or its lack of one. `ttl` then counts only for a new key. */
   readonly keepTtl?: boolean
 }
 
 /** Options of every write of a map. */
-export interface WriteOptions extends CallOptions, ExpiryOptions {
+export interface WriteOptions<Time = Millis> extends CallOptions<Time>, ExpiryOptions<Time> {
   /**
    * The write happens only if the key still has this revision, or for `0n` only if the key is absent. Otherwise the
    * call rejects with `CONFLICT`.

@@ -45,7 +45,7 @@ const FEATURES: Readonly<Record<Feature, readonly [ability: string, remedy: stri
   'topics.groups': ['remember the progress of consumer groups', 'subscribe without `group`'],
   'topics.patterns': ['subscribe to a pattern', 'subscribe to each topic'],
   'topics.compact': ['keep only the newest record of each key', 'define the topic without `compact`'],
-  'topics.count': ['keep a number of records', 'limit `retention` by `age` or `bytes`'],
+  'topics.count': ['keep a number of records', 'use `retention` or `maxBytes` instead of `maxRecords`'],
   'maps.fence': ['check the token of a lock', 'write without `fence`'],
   'maps.linearizable': ['promise the latest value', "read with `read: 'local'`"],
   'maps.entities': [

@@ -6,7 +6,8 @@ import { checkDefinition } from '../../api/data/name.ts'
 import type { QueueDefinition } from '../../api/message/queue.ts'
 import type { Handler, Worker, WorkOptions } from '../../api/message/worker/handler.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
-import { badArgument, checkDuration, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { DEFAULT_DRAIN_MS, type Millis } from '../../base/time.ts'
 import { applicationsOf } from '../../platform/signals.ts'
 import { OpenRequests } from '../http/open-requests.ts'
@@ -33,8 +34,8 @@ export interface TroupePluginOptions {
   readonly troupe: Pick<Troupe, 'health' | 'retire' | 'drain'>
   /** The path of a route that answers with `troupe.health()`, and with status 503 unless it is ready. Default: no route. */
   readonly health?: string
-  /** The time for the whole shutdown in milliseconds, of which requests get at most half. Default 25,000. */
-  readonly timeout?: Millis
+  /** The time for the whole shutdown, of which requests get at most half. Default `'25s'`. */
+  readonly timeout?: Duration
 }
 
 /** The last three are Fastify's options for every plugin. */
@@ -62,8 +63,8 @@ async function register(app: FastifyInstance, options: TroupePluginOptions): Pro
   if (typeof troupe?.drain !== 'function') throw badArgument('troupe', 'the result of `await open()`', troupe)
   if (health !== undefined && !(typeof health === 'string' && health.startsWith('/')))
     throw badArgument('health', "a path such as '/ready'", health)
-  checkDuration('timeout', timeout)
-  const lifecycle = new Lifecycle(app, troupe, timeout)
+  const timeoutMs = checkedDuration('timeout', timeout)
+  const lifecycle = new Lifecycle(app, troupe, timeoutMs)
   app.decorate('troupe', troupe)
   app.decorate('work', function (this: FastifyInstance, queue, handler, workOptions) {
     checkDefinition('queue', queue, 'queue')

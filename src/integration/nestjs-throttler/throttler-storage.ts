@@ -16,7 +16,7 @@ import { Clients } from './clients.ts'
  */
 export function throttlerStorage(troupe: TroupeWithMaps, options: StoreOptions = {}): throttler.ThrottlerStorage {
   const store = storeMap<string>(troupe, options, { maker: 'throttlerStorage', name: 'nestjs-throttler' })
-  const clients = new Clients(store, options.timeout ?? DEFAULT_TIMEOUT_MS)
+  const clients = new Clients(store, store.call.timeout ?? DEFAULT_TIMEOUT_MS)
   // Version 5 changed the unit of `ttl` from seconds to milliseconds, and added this function.
   const unit = Reflect.has(throttler, 'seconds') ? 1 : 1000
   return {

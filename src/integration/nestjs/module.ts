@@ -7,7 +7,8 @@ import { DiscoveryModule, DiscoveryService, HttpAdapterHost, ModuleRef, ModulesC
 import type { Worker } from '../../api/message/worker/handler.ts'
 import type { DriverOptions, DriversOptions, OpenOptions } from '../../api/runtime/options.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
-import { badArgument, checkDuration, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { DEFAULT_DRAIN_MS, type Millis } from '../../base/time.ts'
 import { open } from '../../tool/open.ts'
 import { OpenRequests } from '../http/open-requests.ts'
@@ -20,8 +21,8 @@ export type TroupeSource = OpenOptions | DriverOptions | DriversOptions | Pick<T
 
 /** Options of `TroupeModule.forRoot`. */
 export interface TroupeModuleOptions {
-  /** The time for the whole shutdown in milliseconds, of which requests get at most half. Default 25,000. */
-  readonly timeout?: Millis
+  /** The time for the whole shutdown, of which requests get at most half. Default `'25s'`. */
+  readonly timeout?: Duration
 }
 
 /** Options of `TroupeModule.forRootAsync`. */
@@ -66,9 +67,9 @@ function forRootAsync(options: TroupeModuleAsyncOptions): DynamicModule {
   refuseUnknownOptions('TroupeModule.forRootAsync', options, ASYNC_OPTIONS)
   const { imports = [], inject = [], useFactory, timeout = DEFAULT_DRAIN_MS } = options
   checkFunction('useFactory', useFactory)
-  checkDuration('timeout', timeout)
+  const timeoutMs = checkedDuration('timeout', timeout)
   const lifecycle = (troupe: Troupe, host: HttpAdapterHost, discovery: DiscoveryService, modules: ModuleRef) =>
-    new Lifecycle(troupe, host, () => findHandlers(discovery, modules), timeout)
+    new Lifecycle(troupe, host, () => findHandlers(discovery, modules), timeoutMs)
   const token = Symbol('the lifecycle of Troupe')
   return {
     module: TroupeModule,

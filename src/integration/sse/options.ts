@@ -2,7 +2,9 @@
 
 import type { FollowedMap, FollowedTopic } from '../../api/message/follow.ts'
 import type { TopicRecord } from '../../api/message/topic.ts'
-import { badArgument, checkChoice, checkFunction, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, checkChoice, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedWholeDuration, type Duration } from '../../base/duration.ts'
+import { renamed } from '../../base/former-names.ts'
 import { LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
 import type { KeyRange } from '../../contract/contract.ts'
 
@@ -38,17 +40,19 @@ export interface EventOptions<Source extends Followable = Followable> {
    * or of a change's `type`, `key`, `value` and `revision`.
    */
   readonly toEvent?: (item: ItemOf<Source>) => ServerEvent | undefined | Promise<ServerEvent | undefined>
-  /** The milliseconds between two comments that keep proxies from closing the connection. Default 15,000. */
+  /** The time between two comments that keep proxies from closing the connection. Default `'15s'`. */
+  readonly heartbeatInterval?: Duration
+  /** @deprecated Use `heartbeatInterval`. */
   readonly heartbeat?: Millis
-  /** The milliseconds that a client waits before it connects again. Default 1,000. */
-  readonly retry?: Millis
+  /** The time that a client waits before it connects again. Default `'1s'`. */
+  readonly retry?: Duration
   /** Ends the stream when it aborts. */
   readonly signal?: AbortSignal
   /** Called when a failure ends the stream, or an event cannot be made and is left out. Default: a warning. */
   readonly onError?: (error: unknown) => void
 }
 
-const COMMON = ['toEvent', 'heartbeat', 'retry', 'signal', 'onError']
+const COMMON = ['toEvent', 'heartbeatInterval', 'retry', 'signal', 'onError']
 const TOPIC_OPTIONS: ReadonlySet<string> = new Set([...COMMON, 'from'])
 const MAP_OPTIONS: ReadonlySet<string> = new Set([...COMMON, 'prefix', 'range'])
 
@@ -62,14 +66,24 @@ export function checkStream(source: Followable, options: EventOptions): void {
       remedy: 'pass `troupe.topic(definition)` or `troupe.map(definition)`',
     })
   }
-  if (isTopic(source)) refuseUnknownOptions('the stream of a topic', options, TOPIC_OPTIONS)
-  else refuseUnknownOptions('the stream of a map', options, MAP_OPTIONS)
-  const { from, heartbeat, retry, signal } = options
+  if (isTopic(source)) refuseUnknownOptions('the stream of a topic', options, TOPIC_OPTIONS, 'heartbeat')
+  else refuseUnknownOptions('the stream of a map', options, MAP_OPTIONS, 'heartbeat')
+  const { from, signal } = options
   if (from !== undefined) checkChoice('from', from, ['earliest', 'latest'])
-  if (heartbeat !== undefined) checkInteger('heartbeat', heartbeat, 1, LONGEST_TIMER_MS)
-  if (retry !== undefined) checkInteger('retry', retry, 0, LONGEST_TIMER_MS)
+  timesOf(options)
   if (signal !== undefined && !(signal instanceof AbortSignal)) throw badArgument('signal', 'an AbortSignal', signal)
   for (const name of ['toEvent', 'onError'] as const) {
     if (options[name] !== undefined) checkFunction(name, options[name])
+  }
+}
+
+/** Checks the durations of a stream, and returns them in milliseconds. */
+export function timesOf(
+  options: Pick<EventOptions<never>, 'heartbeatInterval' | 'retry'>,
+): Readonly<Record<'heartbeatMs' | 'retryMs', Millis>> {
+  const { heartbeatInterval = '15s', retry = '1s' } = renamed(options, { heartbeat: 'heartbeatInterval' })
+  return {
+    heartbeatMs: checkedWholeDuration('heartbeatInterval', heartbeatInterval, 1, LONGEST_TIMER_MS),
+    retryMs: checkedWholeDuration('retry', retry, 0, LONGEST_TIMER_MS),
   }
 }

@@ -8,7 +8,7 @@ import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import { orAborted } from '../../call/pause.ts'
 import { warnerOf } from '../warn.ts'
-import { type EventOptions, type Followable, isTopic, type ServerEvent } from './options.ts'
+import { type EventOptions, type Followable, isTopic, type ServerEvent, timesOf } from './options.ts'
 
 /** A client that accepts no data for this long is disconnected. */
 const STALL_MS: Millis = 60_000
@@ -77,10 +77,10 @@ export class EventStream implements Follower {
 
   open(): void {
     if (this.#heartbeat !== undefined) return
-    const { heartbeat = 15_000, retry = 1000 } = this.#options
+    const { heartbeatMs, retryMs } = timesOf(this.#options)
     this.#connection.begin()
-    this.#heartbeat = setInterval(() => this.#beat(), heartbeat).unref()
-    this.#write(`retry: ${retry}\n\n`)
+    this.#heartbeat = setInterval(() => this.#beat(), heartbeatMs).unref()
+    this.#write(`retry: ${retryMs}\n\n`)
   }
 
   reset(reason: ResetReason, id: string): void {

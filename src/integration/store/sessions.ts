@@ -1,6 +1,6 @@
 /** The sessions of a web framework. Each is a key with the session as JSON, and expires with its cookie. */
 
-import { checkDurationOrInfinity } from '../../base/argument.ts'
+import { checkedDurationOrInfinity, type Duration } from '../../base/duration.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Revision } from '../../contract/contract.ts'
 import { lossCheckOf } from '../warn.ts'
@@ -12,8 +12,8 @@ const GONE = new Error('the session has ended')
 
 /** Options of `sessionStore`. */
 export interface SessionStoreOptions extends StoreOptions {
-  /** How many milliseconds an unused session lives if its cookie has no `maxAge` or `expires`. Default: a day. */
-  readonly ttl?: Millis
+  /** How long an unused session lives if its cookie has no `maxAge` or `expires`. Default: a day. */
+  readonly ttl?: Duration
 }
 
 interface WithCookie {
@@ -30,8 +30,7 @@ export class WebSessions<Session extends WithCookie> implements StoreMap<string>
     const { map, call } = storeMap<string>(troupe, options, { maker: 'sessionStore', name, options: ['ttl'] })
     this.map = map
     this.call = call
-    this.#ttl = options.ttl ?? DAY_MS
-    checkDurationOrInfinity('ttl', this.#ttl, 1)
+    this.#ttl = checkedDurationOrInfinity('ttl', options.ttl ?? DAY_MS, 1)
   }
 
   /** Writes a session, or deletes it if its cookie has expired. Resolves with the revision of a written one. */

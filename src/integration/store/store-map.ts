@@ -3,7 +3,8 @@
 import { createHash } from 'node:crypto'
 import { defineMap, type MapDefinition, type MapOptions, type TroupeMap } from '../../api/data/map/map.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
-import { badArgument, checkDurationOrInfinity, defined, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, defined, refuseUnknownOptions } from '../../base/argument.ts'
+import { checkedDurationOrInfinity, type Duration } from '../../base/duration.ts'
 import { messageOf } from '../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
@@ -23,8 +24,8 @@ export interface TroupeWithMaps {
 export interface StoreOptions {
   /** The name of the map with the store's data. Default: the name of the entry, such as `express-session`. */
   readonly name?: string
-  /** How many milliseconds each call waits for the engine before it fails. Default 10,000. */
-  readonly timeout?: Millis
+  /** How long each call waits for the engine before it fails. Default `'10s'`. */
+  readonly timeout?: Duration
 }
 
 /** Options of a store that can be a cache. `limit` and `cache` are those of `defineMap`. */
@@ -53,8 +54,8 @@ export function storeMap<Value>(troupe: TroupeWithMaps, options: CacheStoreOptio
     })
   refuseUnknownOptions(kind.maker, options, new Set(['name', 'timeout', ...(kind.options ?? [])]))
   const { name = kind.name, timeout, limit, cache } = options
-  if (timeout !== undefined) checkDurationOrInfinity('timeout', timeout, 1)
-  return { map: (troupe as Troupe).map(defineMap<Value>(name, defined({ limit, cache }))), call: defined({ timeout }) }
+  const call = timeout === undefined ? {} : { timeout: checkedDurationOrInfinity('timeout', timeout, 1) }
+  return { map: (troupe as Troupe).map(defineMap<Value>(name, defined({ limit, cache }))), call }
 }
 
 /** The nearest time to live that a key can have. */

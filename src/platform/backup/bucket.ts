@@ -12,7 +12,7 @@ const MOST_PARTS = 10_000
 
 /** The code and the remedy for the name or the HTTP status of an error. The first match counts. */
 const REFUSALS: readonly (readonly [RegExp, ErrorCode, string])[] = [
-  [/Quota|StorageFull|507/, 'FULL', 'make room for one backup more than `keep`'],
+  [/Quota|StorageFull|507/, 'FULL', 'make room for one backup more than the cluster keeps'],
   [/RequestTimeTooSkewed/, 'UNAUTHENTICATED', 'correct the clock of this node'],
   [/Redirect|AuthorizationHeaderMalformed|301/, 'ADDRESS_INVALID', 'set `region` to that of the bucket'],
   [

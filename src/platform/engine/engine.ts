@@ -42,7 +42,7 @@ type ForProgram =
   | 'httpHosts'
   | 'logger'
   | 'otlp'
-  | 'waitForClusterMs'
+  | 'waitForCluster'
   | 'zipkin'
 
 export interface EngineSettings extends Omit<Settings, ForProgram> {

@@ -316,7 +316,7 @@ export class InlineEngine implements Engine {
 }
 
 function nodeSettings(settings: EngineSettings, { identity }: Storage, address: string): NodeSettings {
-  const { electionTimeoutMs, heartbeatMs, join, shards, durability } = settings
+  const { electionTimeout, heartbeatInterval, join, shards, durability } = settings
   const isNamed = join.length === 0 || join.map(formatAddress).includes(address)
   return {
     ...identity,
@@ -326,7 +326,7 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     shards,
     zone: settings.zone,
     copies: settings.copies,
-    takeOverAfterMs: settings.takeOverAfterMs,
+    takeOverAfterMs: settings.takeOverAfter,
     choosesRoles: settings.roles === 'automatic',
     replacesEmptied: settings.rejoin === 'automatic',
     balance: settings.balancing === 'automatic' ? BALANCE_LIMITS : undefined,
@@ -334,7 +334,7 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     leaseReads: settings.reads === 'lease',
     durability,
     hashSecret: randomSecret(),
-    timing: { ...DEFAULT_TIMING, electionTimeoutMs, heartbeatMs },
+    timing: { ...DEFAULT_TIMING, electionTimeoutMs: electionTimeout, heartbeatMs: heartbeatInterval },
     limits: DEFAULT_LIMITS,
     compaction: durability === 'memory' ? MEMORY_COMPACTION : DEFAULT_COMPACTION,
   }

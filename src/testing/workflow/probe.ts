@@ -12,6 +12,7 @@ import type {
 } from '../../api/workflow/definition/workflow.ts'
 import { callKey, callTitle } from '../../api/workflow/history/record.ts'
 import { fingerprintOf } from '../../api/workflow/history/values.ts'
+import { type Duration, millisOf } from '../../base/duration.ts'
 import { type Random, SeededRandom } from '../../base/random.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { FakeGlobals, TestPorts } from './ports.ts'
@@ -77,10 +78,15 @@ class Probe {
         const undo = options?.undo
         const undone = typeof undo === 'function' && {
           undo: (result: never, context: UndoContext) =>
-            this.#attempt(callKey('undo', count, name), context, (own) => undo(result, own), options?.timeout),
+            this.#attempt(
+              callKey('undo', count, name),
+              context,
+              (own) => undo(result, own),
+              options?.attemptTimeout ?? options?.timeout,
+            ),
         }
         const attempt = (context: StepContext) =>
-          this.#attempt(callKey('step', count, name), context, work, options?.timeout)
+          this.#attempt(callKey('step', count, name), context, work, options?.attemptTimeout ?? options?.timeout)
         return run.step(name, typeof work === 'function' ? attempt : work, undone ? { ...options, ...undone } : options)
       },
       child: this.#naming(run.child),
@@ -120,7 +126,7 @@ class Probe {
     key: string,
     context: Context,
     work: (context: Context) => Result | PromiseLike<Result>,
-    timeout: Millis | undefined,
+    timeout: Duration | undefined,
   ): Promise<Result> {
     const ports = this.#ports
     const title = `${callTitle(key)} of ${this.#title}`
@@ -128,7 +134,7 @@ class Probe {
     const random = new SeededRandom(seedOf(title) + context.attempt)
     const own = replacing(context, { idempotencyKey: `simulated/${seedOf(title).toString(36)}` } as Partial<Context>)
     const working = ports.surround({ now: () => ports.wallTime(), random: () => random }, async () => work(own))
-    ports.works(`${context.attempt} ${title}`, working, timeout)
+    ports.works(`${context.attempt} ${title}`, working, timeout === undefined ? undefined : millisOf(timeout))
     await working.catch(() => {})
     return ports.survives(`between the function and the commit of ${title}`) ? working : never()
   }

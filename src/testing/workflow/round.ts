@@ -6,8 +6,8 @@ import type { Troupe } from '../../api/runtime/troupe.ts'
 import type { RunHandle } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
 import { hasEnded } from '../../api/workflow/history/head.ts'
-import { checkDuration } from '../../base/argument.ts'
 import { planCron } from '../../base/calendar/cron.ts'
+import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { messageOf } from '../../base/error.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
@@ -29,7 +29,7 @@ export interface WorkflowSimulationOptions<Result = unknown, Signals = unknown> 
   /** Runs before the start. Fill the maps that the steps read, and reset your mocks. */
   readonly prepare?: (troupe: Troupe) => unknown
   /** Runs beside the workflow: send signals, or cancel it. `sleep` lets virtual time pass. Await nothing else. */
-  readonly interact?: (run: RunHandle<Result, Signals>, sleep: (duration: Millis) => Promise<void>) => unknown
+  readonly interact?: (run: RunHandle<Result, Signals>, sleep: (duration: Duration) => Promise<void>) => unknown
   /** Runs after the end. Return what your mocks have recorded, such as the payments. No kill may change it. */
   readonly observe?: (troupe: Troupe) => unknown
 }
@@ -97,9 +97,9 @@ export class Round {
     await this.#finish('prepare', async () => prepare?.(troupe))
     await this.#finish('the start', () => troupe.workflow(workflow).start(input, { id: RUN_ID }))
     await this.#advance(0, () => false)
-    const sleep = async (duration: Millis): Promise<void> => {
-      checkDuration('the length of a sleep', duration)
-      await pause({ clock: this.#computer, scheduler: this.#computer }, duration)
+    const sleep = async (duration: Duration): Promise<void> => {
+      const durationMs = checkedDuration('the length of a sleep', duration)
+      await pause({ clock: this.#computer, scheduler: this.#computer }, durationMs)
     }
     await this.#hook('interact', async () => interact?.(troupe.workflow(workflow).run(RUN_ID), sleep))
     await this.#advance(LONGEST_MS, () => this.recorder.unfinished().length === 0)

@@ -33,7 +33,7 @@ describe.skipIf(!has('helm'))('the values of the chart', () => {
     ['backup.region=eu-west-1', 'need `backup.s3`'],
     ['backup.restore=automatic', 'has no target'],
     ['backup.every=60', 'got 60'],
-    ['backup.keep=0', 'got 0'],
+    ['backup.retention=7', 'got 7'],
     ['env[0].name=TROUPE_JOIN', 'must not have TROUPE_JOIN'],
   ])('Helm refuses %s, and says why', async (values, reason) => {
     await expect(render([values], '1.34.0')).rejects.toThrow(reason)
@@ -44,11 +44,11 @@ describe.skipIf(!has('helm'))('the values of the chart', () => {
   })
 
   test('the values for S3 become an option that Troupe accepts', async () => {
-    const backup = ['s3=s3://shop/eu', 'endpoint=http://minio:9000', 'region=eu', 'keep=7d', 'keySecretName=key']
+    const backup = ['s3=s3://shop/eu', 'endpoint=http://minio:9000', 'region=eu', 'retention=7d', 'keySecretName=key']
     const { set } = await render(backup.map((value) => `backup.${value}`))
     const variables = variablesOf(set.spec.template.spec.containers[0], 'shop-0', 'a')
     expect(decodeURIComponent(variables.TROUPE_BACKUP ?? '')).toBe(
-      's3://shop/eu?every=1h&keep=7d&restore=manual&endpoint=http://minio:9000&region=eu&key=/run/troupe/backup/age.key',
+      's3://shop/eu?every=1h&retention=7d&restore=manual&endpoint=http://minio:9000&region=eu&key=/run/troupe/backup/age.key',
     )
     expect(() => parseOptions({}, variables)).not.toThrow()
   })

@@ -19,7 +19,7 @@
 
 {{/* The option `backup`. */}}
 {{- define "troupe.backup" -}}
-{{ .s3 | default "/backups" }}?every={{ .every }}&keep={{ .keep }}&restore={{ .restore }}
+{{ .s3 | default "/backups" }}?every={{ .every }}{{ with .retention }}&retention={{ . }}{{ end }}{{ with .maxBackups }}&maxBackups={{ . }}{{ end }}&restore={{ .restore }}
 {{- with .endpoint }}&endpoint={{ urlquery . }}{{ end }}
 {{- with .region }}&region={{ urlquery . }}{{ end }}
 {{- if .keySecretName }}&key=/run/troupe/backup/age.key{{ end }}
@@ -32,7 +32,7 @@
 - { name: TROUPE_JOIN, value: "{{ include "troupe.peers" . }}:7400" }
 - { name: TROUPE_FOUNDERS, value: "3" }
 - { name: TROUPE_ROLES, value: {{ .Values.roles }} }
-- { name: TROUPE_TAKE_OVER_AFTER_MS, value: "{{ int64 .Values.takeOverAfterMs }}" }
+- { name: TROUPE_TAKE_OVER_AFTER, value: "{{ .Values.takeOverAfter }}" }
 - { name: TROUPE_LISTEN, value: "0.0.0.0:7400" }
 - { name: TROUPE_HTTP, value: "0.0.0.0:7480" }
 - { name: TROUPE_DATA_DIR, value: /data }

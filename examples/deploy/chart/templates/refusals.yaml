@@ -51,8 +51,8 @@
     {{- fail "`backup` has no target: set `backup.s3` or `backup.claimName`" }}
   {{- else if not (regexMatch $duration (toString .every)) }}
     {{- fail (printf "`backup.every` must be a duration such as 15m or 1h30m, got %v" .every) }}
-  {{- else if not (or (regexMatch $duration (toString .keep)) (and (ge (int .keep) 1) (le (int .keep) 10000))) }}
-    {{- fail (printf "`backup.keep` must be a number from 1 to 10000, or a duration such as 7d, got %v" .keep) }}
+  {{- else if and .retention (not (regexMatch $duration (toString .retention))) }}
+    {{- fail (printf "`backup.retention` must be a duration such as 7d, got %v" .retention) }}
   {{- end }}
 {{- end }}
 

@@ -1,6 +1,6 @@
-import { badArgument, checkDuration, checkFunction, refuseUnknownOptions } from '../../../base/argument.ts'
+import { badArgument, checkFunction, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
 import { ours } from '../../../call/caller-stack.ts'
 import type { Handlers } from '../process/actor-ref.ts'
 import type { Spawnable } from '../process/definition.ts'
@@ -72,18 +72,18 @@ export class MachineSelf<Data = unknown> extends Self {
     this.#machine.insert(event, given)
   }
 
-  /** Sends the machine an event after `delay` milliseconds if it is still in the same state. */
-  stateTimeout(delay: Millis, event: string, ...given: readonly unknown[]): void {
+  /** Sends the machine an event after `delay` if it is still in the same state. */
+  stateTimeout(delay: Duration, event: string, ...given: readonly unknown[]): void {
     this.#start('state', delay, { name: event, given })
   }
 
-  /** Sends the machine an event if no other event comes within `delay` milliseconds. */
-  eventTimeout(delay: Millis, event: string, ...given: readonly unknown[]): void {
+  /** Sends the machine an event if no other event comes within `delay`. */
+  eventTimeout(delay: Duration, event: string, ...given: readonly unknown[]): void {
     this.#start('event', delay, { name: event, given })
   }
 
-  /** Sends the machine an event after `delay` milliseconds, in whatever state. A timer of the same name is replaced. */
-  timeout(name: string, delay: Millis, event: string, ...given: readonly unknown[]): void {
+  /** Sends the machine an event after `delay`, in whatever state. A timer of the same name is replaced. */
+  timeout(name: string, delay: Duration, event: string, ...given: readonly unknown[]): void {
     if (typeof name !== 'string' || name === 'state' || name === 'event')
       throw badArgument('the name of a timer', "a string other than 'state' and 'event'", name)
     this.#start(name, delay, { name: event, given })
@@ -111,10 +111,10 @@ export class MachineSelf<Data = unknown> extends Self {
     this.#machine.self.stop(reason)
   }
 
-  #start(key: string, delay: Millis, event: Pick<MachineEvent, 'name' | 'given'>): void {
-    checkDuration('delay', delay)
+  #start(key: string, delay: Duration, event: Pick<MachineEvent, 'name' | 'given'>): void {
+    const delayMs = checkedDuration('delay', delay)
     this.alive()
-    this.#machine.startTimer(key, delay, event)
+    this.#machine.startTimer(key, delayMs, event)
   }
 }
 
@@ -178,7 +178,7 @@ const EVERY_STATE = '*'
  *   initial: 'locked',
  *   states: {
  *     locked: { unlock: (self, code: string) => code === '1234' && self.go('open') },
- *     open: { enter: (self) => self.stateTimeout(10_000, 'lock'), lock: (self) => self.go('locked') },
+ *     open: { enter: (self) => self.stateTimeout('10s', 'lock'), lock: (self) => self.go('locked') },
  *   },
  * })
  * await (await troupe.spawn(door)).call.unlock('1234')

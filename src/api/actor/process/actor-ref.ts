@@ -1,6 +1,6 @@
 /** Declares references to actors: everything that others can do with an actor. */
 
-import type { Millis } from '../../../base/time.ts'
+import type { Duration } from '../../../base/duration.ts'
 import type { ExitReason } from './exit-reason.ts'
 
 /** Functions by name, each with the actor's `self` as first parameter. */
@@ -24,8 +24,8 @@ export type Casts<Known extends Handlers> = {
 export interface ActorCallOptions {
   /** Aborts the call. A handler that works on it can notice this by `self.signal`. */
   readonly signal?: AbortSignal
-  /** The call fails after this many milliseconds, or never with Infinity. Default 10,000. */
-  readonly timeout?: Millis
+  /** The call fails after this long, or never with Infinity. Default `'10s'`. */
+  readonly timeout?: Duration
 }
 
 /**
@@ -56,7 +56,7 @@ export interface ActorRef<Known extends Handlers = Handlers> {
    */
   readonly cast: Casts<Known>
 
-  /** Returns the same actor with options for its calls: `await counter.with({ timeout: 100 }).call.get()`. */
+  /** Returns the same actor with options for its calls: `await counter.with({ timeout: '100ms' }).call.get()`. */
   with(options: ActorCallOptions): ActorRef<Known>
 
   /** Sends any value to the definition's `message`, or to the `mailbox` of a process. Never throws. */

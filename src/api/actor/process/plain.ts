@@ -1,6 +1,7 @@
 /** Processes without a definition: one function, which reads its mailbox itself. */
 
-import { checkDurationOrInfinity, checkFunction } from '../../../base/argument.ts'
+import { checkFunction } from '../../../base/argument.ts'
+import { checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { rejectForCaller } from '../../../call/caller-stack.ts'
@@ -64,16 +65,16 @@ export class ProcessSelf<Message = unknown> extends Self {
 
   /**
    * Takes the oldest message that `fits`, and waits for one if there is none. The other messages stay in the mailbox,
-   * in order. Rejects with `TIMEOUT` after `timeout` milliseconds; by default it waits without limit.
+   * in order. Rejects with `TIMEOUT` after `timeout`; by default it waits without limit.
    */
   receive<Wanted extends Message = Message>(
     fits?: (message: Message) => boolean,
-    { timeout = Number.POSITIVE_INFINITY }: { readonly timeout?: Millis } = {},
+    { timeout = Number.POSITIVE_INFINITY }: { readonly timeout?: Duration } = {},
   ): Promise<Wanted> {
     this.alive()
     if (fits !== undefined) checkFunction('fits', fits)
-    checkDurationOrInfinity('timeout', timeout)
-    return this.#process.receive(fits as ((message: unknown) => boolean) | undefined, timeout) as Promise<Wanted>
+    const timeoutMs = checkedDurationOrInfinity('timeout', timeout)
+    return this.#process.receive(fits as ((message: unknown) => boolean) | undefined, timeoutMs) as Promise<Wanted>
   }
 
   /** Takes the oldest message that `fits` without waiting; undefined if there is none. */

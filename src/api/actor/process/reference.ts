@@ -1,4 +1,5 @@
-import { badArgument, checkDurationOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
+import { badArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkedDurationOrInfinity, millisOf } from '../../../base/duration.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { UNSTORABLE } from '../../../base/value/simple-value.ts'
 import { LISTENERS } from '../../../call/aborts.ts'
@@ -145,7 +146,7 @@ class Reference implements ActorRef, Sender {
   /** Ends the call after its timeout, or when its signal aborts. Returns false if the call has ended already. */
   #limit(call: ActorCall, { signal, timeout = DEFAULT_TIMEOUT_MS }: ActorCallOptions): boolean {
     const { deadlines } = this.target.world
-    if (timeout !== Number.POSITIVE_INFINITY) call.waitIn(deadlines, timeout)
+    if (timeout !== Number.POSITIVE_INFINITY) call.waitIn(deadlines, millisOf(timeout))
     if (signal === undefined) return true
     if (signal.aborted) {
       call.fail(signal.reason, 'signal')
@@ -161,7 +162,7 @@ class Reference implements ActorRef, Sender {
 function checkOptions(name: string, options: ActorCallOptions): void {
   refuseUnknownOptions(name, options, CALL_OPTIONS)
   const { timeout, signal } = options
-  if (timeout !== undefined) checkDurationOrInfinity('timeout', timeout)
+  if (timeout !== undefined) checkedDurationOrInfinity('timeout', timeout)
   checkSignal(signal)
 }
 

@@ -1,6 +1,7 @@
 /** `self`, the first parameter of every actor's functions: the methods that all kinds of actors share. */
 
-import { badArgument, checkDuration, checkFlag } from '../../../base/argument.ts'
+import { badArgument, checkFlag } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { publicCall } from '../../../call/public-call.ts'
@@ -137,11 +138,11 @@ export class Self {
       )
   }
 
-  /** Sends a message after `delay` milliseconds, unless this actor has ended by then. */
-  sendAfter(delay: Millis, actor: ActorRef, message: unknown): Timer {
-    checkDuration('delay', delay)
+  /** Sends a message after `delay`, unless this actor has ended by then. */
+  sendAfter(delay: Duration, actor: ActorRef, message: unknown): Timer {
+    const delayMs = checkedDuration('delay', delay)
     targetOf(actor, 'actor')
-    return this.alive().after(delay, () => actor.send(message))
+    return this.alive().after(delayMs, () => actor.send(message))
   }
 
   /** Leaves the present function and ends this actor with `reason`, after its clean-up. */

@@ -1,5 +1,6 @@
 /** Declares groups of actors, and keeps the members of one group as this program knows them. */
 
+import type { Duration } from '../../../base/duration.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Target } from '../process/target.ts'
@@ -37,9 +38,9 @@ export interface ActorGroup<Message = unknown, Meta = unknown> {
   /** Adds an actor to the group, with any value that others should know about the actor. */
   join(actor: ActorRef, options?: { readonly meta?: Meta }): Promise<GroupMembership<Meta>>
   /** Returns all members of the group, those of this program first. */
-  members(options?: CallOptions): Promise<readonly GroupMember<Meta>[]>
+  members(options?: CallOptions<Duration>): Promise<readonly GroupMember<Meta>[]>
   /** Returns one member of the group, in turn: of this program if there is any. Undefined if the group is empty. */
-  pick(options?: CallOptions): Promise<ActorRef | undefined>
+  pick(options?: CallOptions<Duration>): Promise<ActorRef | undefined>
   /**
    * Sends a message to all members, as `actor.send` does. Each actor gets the message once, however often it has
    * joined. The message crosses the network once for each program that has members.

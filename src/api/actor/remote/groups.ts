@@ -4,6 +4,7 @@
  */
 
 import { refuseUnknownOptions } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
@@ -11,7 +12,7 @@ import { Feed } from '../../../call/feed.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { refuseWithin } from '../../../contract/middleware/within.ts'
-import { CALL_OPTIONS, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, checkedCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkName } from '../../data/name.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
@@ -279,8 +280,8 @@ export class ActorGroups implements Observer {
   }
 
   /** Waits, at the first call only, until the other programs have listed their members. */
-  async #ready(options: CallOptions): Promise<void> {
-    checkCall('group', options, CALL_OPTIONS)
+  async #ready(given: CallOptions<Duration>): Promise<void> {
+    const options = checkedCall('group', given, CALL_OPTIONS)
     if (this.#isReady) return
     this.#listing ??= this.#list()
     const { world } = this.#programs

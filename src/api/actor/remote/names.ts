@@ -2,11 +2,12 @@
 
 import { badArgument } from '../../../base/argument.ts'
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
 import { acquireLock, type Lock, type LockParts } from '../../data/lock/lock.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
@@ -36,7 +37,7 @@ export class GlobalNames {
   }
 
   /** Gives a cluster-wide name to an actor until it ends, or until this program loses the cluster. */
-  register(name: string, actor: ActorRef, options: CallOptions): Promise<Lock> {
+  register(name: string, actor: ActorRef, options: CallOptions<Duration>): Promise<Lock> {
     const target = targetOf(actor, 'actor')
     return this.#call(`register('${name}')`, options, async (signal) => {
       const lock = await this.#acquire(lockName(name), actor, signal)
@@ -54,7 +55,7 @@ export class GlobalNames {
     return this.#held.get(name)
   }
 
-  lookup(name: string, options: CallOptions): Promise<ActorRef | undefined> {
+  lookup(name: string, options: CallOptions<Duration>): Promise<ActorRef | undefined> {
     return this.#call(`lookup('${name}')`, options, async (signal) => {
       const actor = await this.#holder(lockName(name), signal)
       return actor !== undefined && (await this.#programs.runs(actor)) ? actor : undefined
@@ -64,10 +65,10 @@ export class GlobalNames {
   /** Runs a call about a name, and ends the work when the caller does not wait any more. */
   async #call<Result>(
     what: string,
-    options: CallOptions,
+    given: CallOptions<Duration>,
     work: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    checkCall(what, options, CALL_OPTIONS)
+    const options = checkedCall(what, given, CALL_OPTIONS)
     const { world } = this.#programs
     const ending = new JoinedSignal([options.signal])
     try {

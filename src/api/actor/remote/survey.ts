@@ -1,10 +1,11 @@
 /** Asks all programs of the cluster about their actors, for people and tools. */
 
+import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { LogLevel } from '../../../telemetry/log/event.ts'
-import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import { censusOf, findActors, type ProgramActors } from '../inspect/census.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
@@ -27,7 +28,7 @@ export class ActorSurvey {
     this.#names = names
   }
 
-  async actors(options: CallOptions): Promise<readonly ProgramActors[]> {
+  async actors(options: CallOptions<Duration>): Promise<readonly ProgramActors[]> {
     const answers = await this.#ask('troupe.actors.list', options, ['actors'])
     const others = answers.map(([program, answer]) =>
       answer === undefined
@@ -37,7 +38,7 @@ export class ActorSurvey {
     return [censusOf(this.#program), ...others].map((each) => ({ isSilent: false, ...each }))
   }
 
-  async find(text: string, options: CallOptions): Promise<readonly ActorRef[]> {
+  async find(text: string, options: CallOptions<Duration>): Promise<readonly ActorRef[]> {
     const named = await this.#names.lookup(text, options)
     if (named !== undefined) return [named]
     const answers = await this.#ask('troupe.actors.find', options, ['find', text])
@@ -49,7 +50,7 @@ export class ActorSurvey {
    * Sets a log level in all programs: those without a node have log modules, too, such as the types of their actors.
    * Resolves with the programs that did not answer.
    */
-  async setLogLevel(module: string, level: LogLevel, options: CallOptions): Promise<readonly string[]> {
+  async setLogLevel(module: string, level: LogLevel, options: CallOptions<Duration>): Promise<readonly string[]> {
     this.#program.ports.log.levels.set(module, level)
     const answers = await this.#ask('troupe.cluster.setLogLevel', options, ['level', module, level])
     return answers.flatMap(([program, answer]) => (answer === undefined ? [program] : []))
@@ -58,10 +59,10 @@ export class ActorSurvey {
   /** The answers of the other programs, by their ids; undefined from those that are silent. */
   async #ask(
     what: string,
-    options: CallOptions,
+    given: CallOptions<Duration>,
     question: Questions[keyof Questions],
   ): Promise<readonly (readonly [string, unknown])[]> {
-    checkCall(what, options, CALL_OPTIONS)
+    const options = checkedCall(what, given, CALL_OPTIONS)
     const world = this.#program
     await within(this.#programs.join(), `\`${what}\``, endOfCall(world, options), world)
     const timeout = Math.min(TIMEOUT_MS, options.timeout ?? TIMEOUT_MS)

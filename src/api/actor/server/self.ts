@@ -1,4 +1,5 @@
-import { checkDuration, checkFunction } from '../../../base/argument.ts'
+import { checkFunction } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { type ExitReason, Rejection } from '../process/exit-reason.ts'
 import type { Process } from '../process/process.ts'
@@ -97,14 +98,14 @@ export class ActorSelf<State = unknown> extends Self {
     this.#server.next(step)
   }
 
-  /** Runs `step` after `delay` milliseconds, behind the messages that wait then. */
-  after(delay: Millis, step: Step): Timer {
-    checkDuration('delay', delay)
+  /** Runs `step` after `delay`, behind the messages that wait then. */
+  after(delay: Duration, step: Step): Timer {
+    const delayMs = checkedDuration('delay', delay)
     checkFunction('step', step)
     this.alive()
     let isCancelled = false
     const run = (): void => this.#server.run(() => (isCancelled ? undefined : step()))
-    const timer = delay > 0 ? this.#server.after(delay, run) : run()
+    const timer = delayMs > 0 ? this.#server.after(delayMs, run) : run()
     return {
       cancel: () => {
         // The timer has put the step into the mailbox already, so this flag stops the step.
@@ -114,10 +115,10 @@ export class ActorSelf<State = unknown> extends Self {
     }
   }
 
-  /** Calls the actor's function `idle` if no message comes within `delay` milliseconds after the present function. */
-  idleAfter(delay: Millis): void {
-    checkDuration('delay', delay)
+  /** Calls the actor's function `idle` if no message comes within `delay` after the present function. */
+  idleAfter(delay: Duration): void {
+    const delayMs = checkedDuration('delay', delay)
     this.alive()
-    this.#server.idleAfter(delay)
+    this.#server.idleAfter(delayMs)
   }
 }

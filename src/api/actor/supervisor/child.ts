@@ -1,12 +1,7 @@
 /** The children of a supervisor, as an application describes them. */
 
-import {
-  badArgument,
-  checkChoice,
-  checkDurationOrInfinity,
-  checkFlag,
-  refuseUnknownOptions,
-} from '../../../base/argument.ts'
+import { badArgument, checkChoice, checkFlag, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import { BLUEPRINT, type ProcessBody, type Spawnable } from '../process/definition.ts'
@@ -31,10 +26,10 @@ export interface ChildOptions {
   /** When the child is started again after its end. Default `'permanent'`. */
   readonly restart?: Restart
   /**
-   * How long the child may take to end when the supervisor asks it to, in milliseconds; it is then killed. `'kill'`
-   * kills it at once, without clean-up. Default 5,000, and Infinity for a supervisor.
+   * How long the child may take to end when the supervisor asks it to; it is then killed. `'kill'` kills it at once,
+   * without clean-up. Default `'5s'`, and Infinity for a supervisor.
    */
-  readonly shutdown?: Millis | 'kill'
+  readonly shutdown?: Duration | 'kill'
   /** Whether the end of this child can end the supervisor. See `autoShutdown`. Default false. */
   readonly significant?: boolean
 }
@@ -86,12 +81,12 @@ export function childRules(child: Child): ChildRules {
     id = run.name === '' ? 'process' : run.name,
     restart = 'permanent',
     significant = false,
-    shutdown = isSupervisor ? Number.POSITIVE_INFINITY : SHUTDOWN_MS,
+    shutdown: given = isSupervisor ? Number.POSITIVE_INFINITY : SHUTDOWN_MS,
   } = options
   if (typeof id !== 'string' || id === '') throw badArgument('id', 'a string that is not empty', id)
   checkChoice('restart', restart, RESTARTS)
   checkFlag('significant', significant)
-  if (shutdown !== 'kill') checkDurationOrInfinity('shutdown', shutdown)
+  const shutdown = given === 'kill' ? given : checkedDurationOrInfinity('shutdown', given)
   const { input, name } = options
   return { run, id, input, name, restart, shutdown, significant, starts: 0, startedAt: 0, failures: 0 }
 }

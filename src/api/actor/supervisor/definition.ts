@@ -1,4 +1,5 @@
 import { checkChoice, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import type { Millis } from '../../../base/time.ts'
 import { ours } from '../../../call/caller-stack.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
@@ -16,19 +17,21 @@ export interface SupervisorOptions {
   /** Which children are started again when one has crashed. Default `'one-for-one'`: only this one. */
   readonly strategy?: Strategy
   /**
-   * How many restarts are allowed in `periodMs`. After one more restart, the supervisor ends its children and itself,
+   * How many restarts are allowed in `period`. After one more restart, the supervisor ends its children and itself,
    * with the reason `'shutdown'`, so that its own supervisor can start the whole tree again. Default 3.
    */
   readonly intensity?: number
-  /** The period in which restarts are counted, in milliseconds. Default 5,000. */
+  /** The period in which restarts are counted. Default `'5s'`. */
+  readonly period?: Duration
+  /** @deprecated Use `period`. */
   readonly periodMs?: Millis
   /** When the end of significant children ends the supervisor. Default `'never'`. */
   readonly autoShutdown?: AutoShutdown
   /**
-   * The pause in milliseconds after `failures` failed restarts of a child in a row. A restart has also failed if the
-   * child ends again within `periodMs`. Default: none, as in Erlang/OTP.
+   * The pause after `failures` failed restarts of a child in a row. A restart has also failed if the child ends again
+   * within `period`. Default: none, as in Erlang/OTP.
    */
-  readonly backOff?: (failures: number) => Millis
+  readonly backOff?: (failures: number) => Duration
 }
 
 /** The calls that a supervisor answers, such as `await top.call.start(counter)`. */
@@ -50,14 +53,7 @@ export interface SupervisorDefinition extends Spawnable<SupervisorCalls, undefin
   readonly kind: 'supervisor'
 }
 
-const OPTIONS: ReadonlySet<string> = new Set([
-  'children',
-  'strategy',
-  'intensity',
-  'periodMs',
-  'autoShutdown',
-  'backOff',
-])
+const OPTIONS: ReadonlySet<string> = new Set(['children', 'strategy', 'intensity', 'period', 'autoShutdown', 'backOff'])
 const STRATEGIES: readonly Strategy[] = ['one-for-one', 'one-for-all', 'rest-for-one']
 const AUTO_SHUTDOWNS: readonly AutoShutdown[] = ['never', 'any-significant', 'all-significant']
 
@@ -103,7 +99,7 @@ async function answer<Result>(self: ActorSelf<Supervisor>, run: () => Result): P
 }
 
 function supervisorRules(options: SupervisorOptions): SupervisorRules {
-  refuseUnknownOptions('defineSupervisor', options, OPTIONS)
+  refuseUnknownOptions('defineSupervisor', options, OPTIONS, 'periodMs')
   const { children = [], strategy = 'one-for-one', autoShutdown = 'never' } = options
   checkChoice('strategy', strategy, STRATEGIES)
   checkChoice('autoShutdown', autoShutdown, AUTO_SHUTDOWNS)

@@ -1,6 +1,7 @@
 /** Supervisors for any number of children that come and go, such as one for each customer. */
 
 import { checkIntegerOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { ours } from '../../../call/caller-stack.ts'
@@ -17,19 +18,21 @@ import { Restarts, restartRules, shutDown, startChild, startError } from './rest
 /** Options of a dynamic supervisor. */
 export interface DynamicSupervisorOptions {
   /**
-   * How many restarts are allowed in `periodMs`. After one more restart, the supervisor ends with its children. Default
+   * How many restarts are allowed in `period`. After one more restart, the supervisor ends with its children. Default
    * 3.
    */
   readonly intensity?: number
-  /** The period in which restarts are counted, in milliseconds. Default 5,000. */
+  /** The period in which restarts are counted. Default `'5s'`. */
+  readonly period?: Duration
+  /** @deprecated Use `period`. */
   readonly periodMs?: Millis
   /** How many children the supervisor may have at once. Default: no limit. */
   readonly maxChildren?: number
   /**
-   * The pause in milliseconds after `failures` failed restarts of a child in a row. A restart has also failed if the
-   * child ends again within `periodMs`. Default: none, as in Erlang/OTP.
+   * The pause after `failures` failed restarts of a child in a row. A restart has also failed if the child ends again
+   * within `period`. Default: none, as in Erlang/OTP.
    */
-  readonly backOff?: (failures: number) => Millis
+  readonly backOff?: (failures: number) => Duration
 }
 
 /** The calls that a dynamic supervisor answers, such as `await customers.call.start({ run: customer, input: id })`. */
@@ -46,7 +49,7 @@ export interface DynamicSupervisorDefinition extends Spawnable<DynamicSupervisor
   readonly kind: 'dynamic-supervisor'
 }
 
-const OPTIONS: ReadonlySet<string> = new Set(['intensity', 'periodMs', 'maxChildren', 'backOff'])
+const OPTIONS: ReadonlySet<string> = new Set(['intensity', 'period', 'maxChildren', 'backOff'])
 
 /**
  * Defines a supervisor that begins without children, has them in no order, and forgets those that end for good. After a
@@ -61,7 +64,7 @@ export function defineDynamicSupervisor(
   name: string,
   options: DynamicSupervisorOptions = {},
 ): DynamicSupervisorDefinition {
-  refuseUnknownOptions('defineDynamicSupervisor', options, OPTIONS)
+  refuseUnknownOptions('defineDynamicSupervisor', options, OPTIONS, 'periodMs')
   const { maxChildren = Number.POSITIVE_INFINITY } = options
   const rules = restartRules(options)
   checkIntegerOrInfinity('maxChildren', maxChildren, 0)

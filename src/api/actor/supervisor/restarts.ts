@@ -1,7 +1,9 @@
 /** Starts, restarts and ends children, for both kinds of supervisors. */
 
-import { checkDuration, checkFunction, checkInteger } from '../../../base/argument.ts'
+import { checkFunction, checkInteger } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { renamed } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import { describeReason, type ExitReason } from '../process/exit-reason.ts'
@@ -16,17 +18,14 @@ export interface RestartRules {
   /** How many restarts are allowed in each period. */
   readonly intensity: number
   readonly periodMs: Millis
-  readonly backOff: (failures: number) => Millis
+  readonly backOff: (failures: number) => Duration
 }
 
 /** Checks these options of a supervisor, and completes them. */
-export function restartRules({
-  intensity = 3,
-  periodMs = 5_000,
-  backOff = () => 0,
-}: Partial<RestartRules>): RestartRules {
+export function restartRules(options: Partial<RestartRules> & { readonly period?: Duration }): RestartRules {
+  const { intensity = 3, period = '5s', backOff = () => 0 } = renamed(options, { periodMs: 'period' })
   checkInteger('intensity', intensity, 0)
-  checkDuration('periodMs', periodMs, 1)
+  const periodMs = checkedDuration('period', period, 1)
   checkFunction('backOff', backOff)
   return { intensity, periodMs, backOff }
 }
@@ -66,7 +65,8 @@ export class Restarts {
 
   /** Counts a failed restart, and returns the pause that the option `backOff` asks for. */
   pauseAfterFailure(child: ChildRules): Millis {
-    return this.#rules.backOff(++child.failures)
+    const pause = this.#rules.backOff(++child.failures)
+    return typeof pause === 'string' ? checkedDuration('the result of `backOff`', pause) : pause
   }
 }
 

@@ -1,6 +1,8 @@
 /** Tasks: actors that compute one result and end. */
 
-import { checkDuration, checkFunction, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkFunction, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
+import { renamed } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Spawnable } from '../process/definition.ts'
 import { defineActor } from '../server/definition.ts'
@@ -29,28 +31,33 @@ interface TaskState {
   done: { readonly result: unknown } | undefined
 }
 
-const OPTIONS: ReadonlySet<string> = new Set(['keepMs'])
+const OPTIONS: ReadonlySet<string> = new Set(['retention'])
 const KEEP_MS: Millis = 60_000
 
 /**
  * Defines a task: a function that runs once, as an actor that can be supervised, linked and stopped. `self.signal` aborts
  * when the task is stopped.
  *
- * @param options `keepMs`: how long the result waits for the first call of `result`, in milliseconds; default 60,000
+ * @param options `retention`: how long the result waits for the first call of `result`; default `'1m'`
  * @example
  * const resize = defineTask('resize', async (self, file: string) => shrink(file, { signal: self.signal }))
  * const task = await troupe.spawn(resize, { input: 'a.png' })
- * const small = await task.with({ timeout: 60_000 }).call.result()
+ * const small = await task.with({ timeout: '1m' }).call.result()
  */
 export function defineTask<Result, Input = undefined>(
   name: string,
   run: (self: ActorSelf, input: Input) => Result | Promise<Result>,
-  options: { readonly keepMs?: Millis } = {},
+  options: {
+    readonly retention?: Duration
+    /** @deprecated Use `retention`. */
+    readonly keepMs?: Millis
+  } = {},
 ): TaskDefinition<Result, Input> {
   checkFunction('run', run)
-  refuseUnknownOptions('defineTask', options, OPTIONS)
-  const { keepMs = KEEP_MS } = options
-  checkDuration('keepMs', keepMs)
+  const current = renamed(options, { keepMs: 'retention' })
+  refuseUnknownOptions('defineTask', current, OPTIONS)
+  const { retention = KEEP_MS } = current
+  const keepMs = checkedDuration('retention', retention)
   const definition = defineActor(name, {
     state: (input: Input, self: ActorSelf<TaskState>): TaskState => {
       // The task does not wait here for its work, so that it can answer calls meanwhile.

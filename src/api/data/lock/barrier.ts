@@ -1,12 +1,13 @@
 /** Latches, barriers and one-time tasks, which keep their state in maps. */
 
 import { checkFunction, checkInteger } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { standing } from '../../../call/standing.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
+import { CALL_OPTIONS, checkedCall, NO_OPTIONS } from '../call.ts'
 import { defineMap, type TroupeMap } from '../map/map.ts'
 import { type HandleParts, MapHandle } from '../map/map-handle.ts'
 import { endOfCall, retryOutages, within } from '../waiting.ts'
@@ -15,9 +16,9 @@ import { acquireLock, type LockParts, useHeld } from './lock.ts'
 /** A latch: it opens after a number of steps, and stays open. */
 export interface Latch {
   /** Counts one step, and resolves with the number of remaining steps. */
-  countDown(options?: CallOptions): Promise<number>
+  countDown(options?: CallOptions<Duration>): Promise<number>
   /** Resolves when all steps are done. Without a `timeout` it waits without limit. */
-  wait(options?: CallOptions): Promise<void>
+  wait(options?: CallOptions<Duration>): Promise<void>
 }
 
 /** A barrier: it lets a number of parties continue together, round after round. */
@@ -29,7 +30,7 @@ export interface Barrier {
    * The barrier counts arrivals, not parties: if a process dies while it waits, its arrival still counts, and it counts
    * twice if it arrives again in the same round.
    */
-  arrive(options?: CallOptions): Promise<void>
+  arrive(options?: CallOptions<Duration>): Promise<void>
 }
 
 interface Round {
@@ -58,12 +59,12 @@ export function latch(parts: HandleParts, name: string, count: number): Latch {
   checkInteger('count', count, 1)
   const map = new MapHandle(latches, parts)
   return {
-    countDown: async (options = NO_OPTIONS) => {
-      checkCall('latch.countDown', options, CALL_OPTIONS)
+    countDown: async (given = NO_OPTIONS) => {
+      const options = checkedCall('latch.countDown', given, CALL_OPTIONS)
       return (await map.update(name, (left = count) => Math.max(0, left - 1), options)).value
     },
-    wait: async (options = NO_OPTIONS) => {
-      checkCall('latch.wait', options, CALL_OPTIONS)
+    wait: async (given = NO_OPTIONS) => {
+      const options = checkedCall('latch.wait', given, CALL_OPTIONS)
       return until(parts, { map, key: name }, (left) => left === 0, options)
     },
   }
@@ -73,8 +74,8 @@ export function barrier(parts: MeetingParts, name: string, count: number): Barri
   checkInteger('count', count, 1)
   const map = new MapHandle(barriers, parts)
   return {
-    arrive: async (options = NO_OPTIONS) => {
-      checkCall('barrier.arrive', options, CALL_OPTIONS)
+    arrive: async (given = NO_OPTIONS) => {
+      const options = checkedCall('barrier.arrive', given, CALL_OPTIONS)
       const deadline = parts.clock.now() + (options.timeout ?? Number.POSITIVE_INFINITY)
       const left = (): CallOptions => ({ ...options, timeout: Math.max(1, deadline - parts.clock.now()) })
       const mine = await arriveIn(parts, { map, key: name }, count, left)
@@ -123,9 +124,9 @@ export async function once<Result>(
   parts: MeetingParts,
   name: string,
   task: () => Result | Promise<Result>,
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<Result> {
-  checkCall('troupe.once', options, CALL_OPTIONS)
+  const options = checkedCall('troupe.once', given, CALL_OPTIONS)
   checkFunction('task', task)
   const { signal, timeout = Number.POSITIVE_INFINITY } = options
   const end = { signal, deadline: parts.clock.now() + timeout, outcome: 'unknown' } as const

@@ -1,14 +1,15 @@
 /** Elects one of several candidates to an office, and runs a task wherever the office is held. */
 
 import { checkFunction } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
+import type { TimePorts } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions, Hold } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
+import { CALL_OPTIONS, checkedCall, NO_OPTIONS } from '../call.ts'
 import type { HotReload } from '../hot-reload.ts'
 import { checkBound } from '../key.ts'
 import type { HandleParts } from '../map/map-handle.ts'
@@ -26,12 +27,12 @@ import {
 } from './lock.ts'
 
 /** Options of an election. */
-export interface CampaignOptions extends CallOptions {
+export interface CampaignOptions extends CallOptions<Duration> {
   /**
-   * How long this process may be out of touch with the cluster before it loses the office, in milliseconds. Default
-   * 10,000, at least 1,000.
+   * How long this process may be out of touch with the cluster before it loses the office. Default `'10s'`, at least
+   * `'1s'`.
    */
-  readonly ttl?: Millis
+  readonly ttl?: Duration
   /** The name of this candidate for `observe` and `handover`, up to 1,000 bytes. Default `''`. */
   readonly candidate?: string
   /** A key whose shard also keeps the office. By default the office's own name decides on the shard. */
@@ -49,12 +50,12 @@ export interface ObserveOptions {
 /** An office that this process holds: a {@link Lock} that can be handed over. */
 export interface Office extends Lock {
   /** Gives up the office. The next candidate in line gets it. */
-  resign(options?: CallOptions): Promise<void>
+  resign(options?: CallOptions<Duration>): Promise<void>
   /**
    * Hands the office over to this candidate, or to the next in line if that candidate is not waiting. If this rejects,
    * the office is given up nevertheless, and any waiting candidate may get it, at the latest after the `ttl`.
    */
-  handover(candidate: string, options?: CallOptions): Promise<void>
+  handover(candidate: string, options?: CallOptions<Duration>): Promise<void>
 }
 
 const CAMPAIGN_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl', 'candidate', 'with'])
@@ -65,8 +66,8 @@ export async function campaign(parts: LockParts, name: string, options: Campaign
   return new HeldOffice(await elected(parts, name, options), parts)
 }
 
-async function elected(parts: LockParts, name: string, options: CampaignOptions): Promise<Hold> {
-  checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
+async function elected(parts: LockParts, name: string, given: CampaignOptions): Promise<Hold> {
+  const options = checkedCall('troupe.campaign', given, CAMPAIGN_OPTIONS)
   // Without a `timeout`, a campaign waits until it is won or aborted.
   const { candidate = '', timeout = Number.POSITIVE_INFINITY, ...rest } = options
   checkBound('candidate', candidate)
@@ -78,9 +79,9 @@ async function elected(parts: LockParts, name: string, options: CampaignOptions)
 export function observe(
   parts: LockParts & Pick<HandleParts, 'ending'>,
   name: string,
-  options: ObserveOptions,
+  given: ObserveOptions,
 ): AsyncIterable<LockState> {
-  checkCall('troupe.observe', options, OBSERVE_OPTIONS)
+  const options = checkedCall('troupe.observe', given, OBSERVE_OPTIONS)
   const { with: place, ...call } = options
   const { elections } = parts.driver
   const full = lockName(name, place)
@@ -127,11 +128,11 @@ export async function runReplaceableSingleton<Result>(
   parts: LockParts & TimePorts & { readonly hotReload?: HotReload | undefined; readonly ending: AbortSignal },
   name: string,
   task: (office: Office) => Result | Promise<Result>,
-  options: CampaignOptions,
+  given: CampaignOptions,
 ): Promise<Result> {
   const { hotReload, ending } = parts
-  if (hotReload === undefined) return runSingleton(parts, name, task, options)
-  checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
+  if (hotReload === undefined) return runSingleton(parts, name, task, given)
+  const options = checkedCall('troupe.campaign', given, CAMPAIGN_OPTIONS)
   const replaced = new TroupeError('CLOSED', `a reloaded module has replaced the task of '${name}'`)
   const either = new JoinedSignal([options.signal])
   const ended = hotReload.add(`singleton ${name}`, () => either.abort(replaced))
@@ -207,12 +208,12 @@ class HeldOffice extends HeldLock implements Office {
     return this.#either ?? lost
   }
 
-  resign(options: CallOptions = NO_OPTIONS): Promise<void> {
+  resign(options: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
     return this.release(options)
   }
 
-  async handover(candidate: string, options: CallOptions = NO_OPTIONS): Promise<void> {
-    checkCall('office.handover', options, CALL_OPTIONS)
+  async handover(candidate: string, given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
+    const options = checkedCall('office.handover', given, CALL_OPTIONS)
     checkBound('candidate', candidate)
     return this.#holder.release({ ...options, to: this.#codec.encode(candidate, LOCK_VALUE_LIMIT_BYTES) })
   }

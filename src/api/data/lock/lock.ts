@@ -1,13 +1,14 @@
 /** Locks, semaphores, and leases with attached keys. */
 
-import { badArgument, checkDuration, checkFlag, checkInteger } from '../../../base/argument.ts'
+import { badArgument, checkFlag, checkInteger } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { LOCK_DELAY_LIMIT_MS, LOCK_SHARES, LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type { AcquireOptions, CallOptions, Fence, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
-import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
+import { CALL_OPTIONS, type Checked, checkedCall, NO_OPTIONS } from '../call.ts'
 import { checkBound, checkKey, checkKeyOf, checkValue } from '../key.ts'
 import type { MapDefinition } from '../map/map.ts'
 import type { Trimmer } from '../map/trimmer.ts'
@@ -16,18 +17,17 @@ import { checkStrongMap } from '../name.ts'
 import { unreadable, whenValid } from '../schema.ts'
 
 /** Options of a lock. */
-export interface LockOptions extends CallOptions {
+export interface LockOptions extends CallOptions<Duration> {
   /**
-   * How long this process may be out of touch with the cluster before it loses the lock, in milliseconds. Default
-   * 10,000, at least 1,000. If the cluster needs more than a quarter of this time to reply, the time is longer, at most
-   * 30,000.
+   * How long this process may be out of touch with the cluster before it loses the lock. Default `'10s'`, at least
+   * `'1s'`. If the cluster needs more than a quarter of this time to reply, the time is longer, at most `'30s'`.
    */
-  readonly ttl?: Millis
+  readonly ttl?: Duration
   /**
-   * How long the lock stays closed after its holder was lost, in milliseconds, because the lost holder may still be
-   * writing. Default 0, at most a day.
+   * How long the lock stays closed after its holder was lost, because the lost holder may still be writing. Default 0,
+   * at most a day.
    */
-  readonly lockDelay?: Millis
+  readonly lockDelay?: Duration
   /**
    * Whether the call waits for the lock; default true. If false, the call fails with `LOCKED` when the lock is held.
    * `timeout` bounds the wait.
@@ -75,7 +75,7 @@ export interface Lock extends AsyncDisposable {
    * Releases the lock. Resolves even if the lock was lost already. If this rejects, the lock becomes free when the
    * cluster can be reached again, at the latest after its `ttl`.
    */
-  release(options?: CallOptions): Promise<void>
+  release(options?: CallOptions<Duration>): Promise<void>
   /** Like `release`, but never rejects, so that `await using` cannot replace the result of the work. */
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -104,9 +104,14 @@ export interface Lease extends AsyncDisposable {
    * `ttl`. A later write without a lease keeps the key, and a write by another lease attaches it to that one. Rejects
    * with `LEASE_LOST` when the lease is lost.
    */
-  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input, options?: CallOptions): Promise<void>
+  set<Value, Input>(
+    map: MapDefinition<Value, Input>,
+    key: string,
+    value: Input,
+    options?: CallOptions<Duration>,
+  ): Promise<void>
   /** Ends the lease and deletes its keys. Resolves even if the lease was lost before. */
-  end(options?: CallOptions): Promise<void>
+  end(options?: CallOptions<Duration>): Promise<void>
   /** Like `end`, but never rejects. The keys are deleted at the latest after the `ttl`. */
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -130,10 +135,10 @@ const LEASE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl'])
 export async function acquireLock(
   parts: LockParts,
   name: string,
-  options: ReadWriteLockOptions,
+  given: ReadWriteLockOptions,
   isTied = false,
 ): Promise<Lock> {
-  checkCall('troupe.lock', options, READ_WRITE_OPTIONS)
+  const options = checkedCall('troupe.lock', given, READ_WRITE_OPTIONS)
   const { shared = false, ...rest } = options
   checkFlag('shared', shared)
   const permits = shared ? 1 : LOCK_SHARES
@@ -151,9 +156,9 @@ export async function acquireSemaphore(
   parts: LockParts,
   name: string,
   permits: number,
-  options: LockOptions,
+  given: LockOptions,
 ): Promise<Lock> {
-  checkCall('troupe.semaphore', options, LOCK_OPTIONS)
+  const options = checkedCall('troupe.semaphore', given, LOCK_OPTIONS)
   checkInteger('permits', permits, 1, LOCK_SHARES - 1)
   return new HeldLock(
     await acquire(
@@ -169,7 +174,7 @@ export async function acquire(
   { locks, codec, program }: Omit<LockParts, 'driver'> & { readonly locks: Pick<Locks, 'acquire'> },
   name: string,
   share: Pick<AcquireOptions, 'permits' | 'of' | 'isTied'>,
-  options: LockOptions,
+  options: Checked<LockOptions>,
 ): Promise<Hold> {
   const {
     ttl = TTL_MS,
@@ -179,16 +184,13 @@ export async function acquire(
     signal,
     timeout,
   } = options
-  checkTtl(ttl)
-  checkDuration('lockDelay', lockDelay)
-  if (lockDelay > LOCK_DELAY_LIMIT_MS) {
-    throw badArgument('lockDelay', `at most ${LOCK_DELAY_LIMIT_MS} milliseconds (one day)`, lockDelay)
-  }
+  const ttlMs = checkedDuration('ttl', ttl, LEAST_TTL_MS)
+  const lockDelayMs = checkedDuration('lockDelay', lockDelay, 0, LOCK_DELAY_LIMIT_MS)
   checkFlag('wait', wait)
   return locks.acquire(lockName(name, options.with), {
     ...share,
-    ttl,
-    lockDelay,
+    ttl: ttlMs,
+    lockDelay: lockDelayMs,
     wait,
     value: codec.encode(value, LOCK_VALUE_LIMIT_BYTES),
     ...(signal === undefined ? {} : { signal }),
@@ -229,24 +231,24 @@ export async function useHeld<Held extends AsyncDisposable, Result>(
 
 export async function openLease(
   parts: { readonly trimmer: Pick<Trimmer, 'written'>; readonly writes: WriteQueues } & LockParts & TimePorts,
-  options: CallOptions & { readonly ttl?: Millis },
+  given: CallOptions<Duration> & { readonly ttl?: Duration },
 ): Promise<Lease> {
-  checkCall('troupe.lease', options, LEASE_OPTIONS)
+  const options = checkedCall('troupe.lease', given, LEASE_OPTIONS)
   const { ttl = TTL_MS, ...call } = options
-  checkTtl(ttl)
-  const lease = await parts.driver.leases.lease({ ...call, ttl })
-  const end = async (endOptions: CallOptions = NO_OPTIONS): Promise<void> => {
-    checkCall('lease.end', endOptions, CALL_OPTIONS)
+  const ttlMs = checkedDuration('ttl', ttl, LEAST_TTL_MS)
+  const lease = await parts.driver.leases.lease({ ...call, ttl: ttlMs })
+  const end = async (given: CallOptions<Duration> = NO_OPTIONS): Promise<void> => {
+    const endOptions = checkedCall('lease.end', given, CALL_OPTIONS)
     return lease.end(endOptions)
   }
   return publicCalls<Lease>({
     get signal() {
       return lease.lost
     },
-    set: async (map, key, value, setOptions = NO_OPTIONS) => {
+    set: async (map, key, value, given = NO_OPTIONS) => {
       checkStrongMap('map', map)
       checkKeyOf(map.name, key)
-      checkCall('lease.set', setOptions, CALL_OPTIONS)
+      const setOptions = checkedCall('lease.set', given, CALL_OPTIONS)
       checkValue(key, value)
       const { name, schema } = map
       const codec = parts.codec.for(map)
@@ -298,18 +300,14 @@ export class HeldLock implements Lock {
     return this.#hold.lost
   }
 
-  async release(options: CallOptions = NO_OPTIONS): Promise<void> {
-    checkCall('lock.release', options, CALL_OPTIONS)
+  async release(given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
+    const options = checkedCall('lock.release', given, CALL_OPTIONS)
     return this.#hold.release(options)
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.#hold.release(NO_OPTIONS).catch(() => undefined)
   }
-}
-
-function checkTtl(ttl: Millis): void {
-  checkDuration('ttl', ttl, LEAST_TTL_MS)
 }
 
 const SEQUENCER = /^([1-9]\d{0,15})\.([!-~]{1,16384})$/

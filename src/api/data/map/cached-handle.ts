@@ -8,13 +8,13 @@ import type { KeyReadOptions, Receipt } from '../../../contract/contract.ts'
 import type { CacheLimits } from '../cache/cache-options.ts'
 import type { Caches } from '../cache/caches.ts'
 import type { CachedEntry } from '../cache/map-cache.ts'
-import { callOf, NO_OPTIONS } from '../call.ts'
+import { type Checked, callOf, NO_OPTIONS } from '../call.ts'
 import { checkKeyOf } from '../key.ts'
 import { validate } from '../schema.ts'
 import { endOfCall, within } from '../waiting.ts'
 import type { GetOptions, MapDefinition, RememberOptions, UpdateOptions, Versioned } from './map.ts'
 import { type HandleParts, MapHandle } from './map-handle.ts'
-import { checkRead, checkReceipt, checkWrite, READ_OPTIONS, type WithReceipt } from './map-options.ts'
+import { checkedRead, checkedWrite, checkReceipt, READ_OPTIONS, type WithReceipt } from './map-options.ts'
 
 const GET_OPTIONS: ReadonlySet<string> = new Set([...READ_OPTIONS, 'receipt'])
 
@@ -41,9 +41,9 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
 
   override get(key: string, options: GetOptions & WithReceipt): Promise<Versioned<Value | undefined>>
   override get(key: string, options?: GetOptions): Promise<Versioned<Value> | undefined>
-  override get(key: string, options: GetOptions = NO_OPTIONS): Promise<Answer<Value>> {
+  override get(key: string, given: GetOptions = NO_OPTIONS): Promise<Answer<Value>> {
     try {
-      checkRead('map.get', options, GET_OPTIONS)
+      const options = checkedRead('map.get', given, GET_OPTIONS)
       if (options.read !== undefined) return super.get(key, options)
       checkReceipt(options)
       const { caches, clock } = this.#parts
@@ -57,7 +57,7 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
       const answer = this.#answer(key, this.#copy(entry, now), options, now)
       return answer instanceof Promise ? forCaller(answer, options.signal) : Promise.resolve(answer)
     } catch (error) {
-      return forCaller(Promise.reject(error), options?.signal)
+      return forCaller(Promise.reject(error), given?.signal)
     }
   }
 
@@ -74,10 +74,10 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
   override async remember(
     key: string,
     compute: () => Input | PromiseLike<Input>,
-    options: RememberOptions = NO_OPTIONS,
+    given: RememberOptions = NO_OPTIONS,
   ): Promise<Value> {
     checkFunction('compute', compute)
-    checkWrite('map.remember', options)
+    const options = checkedWrite('map.remember', given)
     const { deadline } = endOfCall(this.#parts, options)
     const found = await this.get(key, callOf(options))
     if (found !== undefined) return found.value
@@ -97,7 +97,7 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
     return { value, revision, receipt, ttl: Math.ceil(endsAt - now) }
   }
 
-  async #load(key: string, options: GetOptions): Promise<Answer<Value>> {
+  async #load(key: string, options: Checked<GetOptions>): Promise<Answer<Value>> {
     checkKeyOf(this.name, key)
     const { caches, clock, codec, driver } = this.#parts
     const { onPartition } = this.#definition
@@ -112,7 +112,7 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
   #answer(
     key: string,
     entry: Unchecked,
-    options: GetOptions,
+    options: Checked<GetOptions>,
     calledAt: Millis,
   ): Answer<Value> | Promise<Answer<Value>> {
     if (entry.value === undefined) return options.receipt === true ? (entry as Versioned<undefined>) : undefined

@@ -9,6 +9,7 @@ import {
 } from '../../../base/argument.ts'
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { timeOfStamp } from '../../../base/causality/hybrid-clock.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
@@ -23,10 +24,11 @@ import type {
   EventualOptions,
   EventualStep,
   EventualWritten,
+  ExpiryOptions,
 } from '../../../contract/contract.ts'
 import { KIND } from '../../../contract/model/eventual/item.ts'
 import { checkWhole, isLeftOut } from '../../../contract/model/eventual/page.ts'
-import { CALL_OPTIONS, callOf, NO_OPTIONS } from '../call.ts'
+import { CALL_OPTIONS, type Checked, callOf, NO_OPTIONS } from '../call.ts'
 import { type CrdtTarget, newestFirst, OtherType, pointerOf } from '../crdt/crdt.ts'
 import { checkKey, checkValue, rangeOf } from '../key.ts'
 import { unreadable, validate, whenValid } from '../schema.ts'
@@ -56,11 +58,11 @@ import type {
   KeepBothMapDefinition,
   MapConflict,
 } from './eventual-map.ts'
-import { checkExpiry, checkTtl, EXPIRY_OPTIONS } from './expiry.ts'
+import { checkedExpiry, checkedTtl, EXPIRY_OPTIONS } from './expiry.ts'
 import { deleteMany, type Encoded, getMany, setMany } from './many.ts'
 import type { HandleParts } from './map-handle.ts'
 import { checkReceipt, type WithReceipt } from './map-options.ts'
-import { checkCallOfKind, refuseOtherCalls } from './strong-only.ts'
+import { checkedCallOfKind, refuseOtherCalls } from './strong-only.ts'
 import { ALL_KEYS } from './write-queue.ts'
 
 const CALL: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'after'])
@@ -75,6 +77,7 @@ const SCAN: ReadonlySet<string> = new Set([...CALL, 'prefix', 'from', 'until', '
 /** The calls of strong maps whose work `change` does. */
 const CHANGING_CALLS: ReadonlySet<string> = new Set(['set', 'setMany', 'update', 'increment'])
 
+type CheckedWrite = Checked<EventualSetOptions> & ExpiryOptions
 type SetType = 'newest' | 'replace' | 'beside'
 type Single<Value> = { readonly value: Value }
 type Several<Value> = { readonly values: readonly Value[] }
@@ -117,31 +120,31 @@ abstract class Handle<Value, Input, Content extends object, Read> {
 
   protected abstract contentOf(items: readonly EventualItem[], key: string): Promise<Content>
 
-  async getMany(keys: Iterable<string>, options: EventualCallOptions = NO_OPTIONS): Promise<(Read | undefined)[]> {
-    check('map.getMany', options, CALL)
+  async getMany(keys: Iterable<string>, given: EventualCallOptions = NO_OPTIONS): Promise<(Read | undefined)[]> {
+    const options = checked('map.getMany', given, CALL)
     return getMany(this.name, keys, (key) => this.get(key, options))
   }
 
-  async deleteMany(keys: Iterable<string>, options: EventualCallOptions = NO_OPTIONS): Promise<number> {
-    check('map.deleteMany', options, CALL)
+  async deleteMany(keys: Iterable<string>, given: EventualCallOptions = NO_OPTIONS): Promise<number> {
+    const options = checked('map.deleteMany', given, CALL)
     return deleteMany(this.name, keys, (key) => this.delete(key, options))
   }
 
-  async clear(options: EventualCallOptions = NO_OPTIONS): Promise<number> {
-    check('map.clear', options, CALL)
+  async clear(given: EventualCallOptions = NO_OPTIONS): Promise<number> {
+    const options = checked('map.clear', given, CALL)
     const write = { map: this.name, key: ALL_KEYS, value: undefined, options, hasSteps: true } as const
     return this.#parts.writes.enter(write, this.#parts, (_, left) =>
       clearEventual(this.#maps, this.name, callWith(left)),
     )
   }
 
-  async touch(key: string, given?: Millis, options: EventualCallOptions = NO_OPTIONS): Promise<EventualDeletion> {
+  async touch(key: string, duration?: Duration, given: EventualCallOptions = NO_OPTIONS): Promise<EventualDeletion> {
     checkKey(key)
-    check('map.touch', options, CALL)
-    const ttl = given ?? this.definition.ttl
-    if (ttl === undefined)
+    const options = checked('map.touch', given, CALL)
+    const wanted = duration ?? this.definition.ttl
+    if (wanted === undefined)
       throw invalidArgument(`map.touch needs a \`ttl\`, because the map '${this.name}' defines none`)
-    checkTtl(ttl)
+    const ttl = checkedTtl(wanted)
     const { change, receipt, hasFound } = await this.#send(key, [], { ...options, ttl })
     return { token: this.#tokens.of(options.after, change), receipt, existed: hasFound }
   }
@@ -153,8 +156,8 @@ abstract class Handle<Value, Input, Content extends object, Read> {
     )
   }
 
-  watch(options: EventualMapWatchOptions = NO_OPTIONS): AsyncIterable<EventualMapChange<Content>> {
-    check('map.watch', options, WATCH)
+  watch(given: EventualMapWatchOptions = NO_OPTIONS): AsyncIterable<EventualMapChange<Content>> {
+    const options = checked('map.watch', given, WATCH)
     const { prefix, range, ...others } = options
     if (range !== undefined) refuseUnknownOptions('range', range, RANGE_BOUNDS)
     if (others.onStanding !== undefined) checkFunction('onStanding', others.onStanding)
@@ -169,15 +172,15 @@ abstract class Handle<Value, Input, Content extends object, Read> {
     )
   }
 
-  async delete(key: string, options: EventualWriteOptions = NO_OPTIONS): Promise<EventualDeletion> {
+  async delete(key: string, given: EventualWriteOptions = NO_OPTIONS): Promise<EventualDeletion> {
     checkKey(key)
-    check('map.delete', options, WRITE)
+    const options = checked('map.delete', given, WRITE)
     const { change, receipt, hasFound } = await this.#delete(key, options)
     return { token: this.#tokens.of(options.after, change), receipt, existed: hasFound }
   }
 
   /** With a context, deletes only the values that the caller has read. */
-  #delete(key: string, options: EventualWriteOptions): Promise<EventualWritten> {
+  #delete(key: string, options: CheckedWrite): Promise<EventualWritten> {
     const { merge } = this.definition
     const step: EventualStep =
       merge === 'last-writer-wins' ? { type: 'newest', value: undefined } : { type: 'remove', path: '' }
@@ -200,9 +203,9 @@ abstract class Handle<Value, Input, Content extends object, Read> {
     )
   }
 
-  protected async read(key: string, options: EventualGetOptions): Promise<Found | undefined> {
+  protected async read(key: string, given: EventualGetOptions): Promise<Found | undefined> {
     checkKey(key)
-    check('map.get', options, READ)
+    const options = checked('map.get', given, READ)
     checkReceipt(options)
     const isNewest = this.definition.merge === 'last-writer-wins'
     const { items, seen, receipt, ttl } = await this.#maps.read(this.name, key, { ...callWith(options), isNewest })
@@ -222,7 +225,7 @@ abstract class Handle<Value, Input, Content extends object, Read> {
     }
   }
 
-  protected write(key: string, steps: Steps | Promise<Steps>, options: EventualSetOptions): Promise<EventualResult> {
+  protected write(key: string, steps: Steps | Promise<Steps>, options: CheckedWrite): Promise<EventualResult> {
     return this.#send(key, steps, this.#timed(options)).then(
       ({ change, receipt }) => ({
         token: this.#tokens.of(options.after, change),
@@ -236,31 +239,30 @@ abstract class Handle<Value, Input, Content extends object, Read> {
   protected async writeMany(
     entries: Iterable<readonly [string, Input]>,
     type: SetType,
-    options: EventualChangeOptions,
+    given: EventualChangeOptions,
   ): Promise<EventualResult[]> {
-    check('map.setMany', options, CHANGE)
-    checkExpiry(options)
+    const options = checked('map.setMany', given, CHANGE)
     const write = (key: string, value: Encoded): Promise<EventualResult> =>
       this.write(key, stepsOf(type, value), options)
     return setMany(this.name, entries, (key, value) => this.bytesOf(key, value), write)
   }
 
   /** Returns the options of a write with the map's `ttl` as the default. They have no `ttl` if the key cannot expire. */
-  #timed(options: EventualSetOptions): EventualSetOptions {
+  #timed(options: CheckedWrite): CheckedWrite {
     if (options.ttl === undefined && options.keepTtl !== true && this.definition.ttl === undefined) return options
     const { ttl = this.definition.ttl ?? Number.POSITIVE_INFINITY, ...others } = options
     return ttl === Number.POSITIVE_INFINITY && options.keepTtl !== true ? others : { ...others, ttl }
   }
 
   /** Sends a write once its value is checked, and after the earlier writes of the key. */
-  #send(key: string, value: Steps | Promise<Steps>, options: EventualSetOptions): Promise<EventualWritten> {
+  #send(key: string, value: Steps | Promise<Steps>, options: CheckedWrite): Promise<EventualWritten> {
     const { writes } = this.#parts
     if (!(value instanceof Promise) && writes.isFree(this.name, key)) return this.#sendNow(key, value, options)
     const write = { map: this.name, key, value, options }
     return writes.enter(write, this.#parts, (steps, left) => this.#sendNow(key, steps, left))
   }
 
-  #sendNow(key: string, steps: Steps, options: EventualSetOptions): Promise<EventualWritten> {
+  #sendNow(key: string, steps: Steps, options: CheckedWrite): Promise<EventualWritten> {
     const context = readContext(this.name, key, options.context)
     const { ttl, keepTtl = false } = options
     if (ttl === undefined) return this.#maps.write(this.name, key, { steps, context }, callWith(options))
@@ -324,8 +326,8 @@ abstract class Handle<Value, Input, Content extends object, Read> {
     )
   }
 
-  #scan(call: string, options: EventualMapScanOptions, isContested: boolean): ReturnType<EventualMaps['scan']> {
-    check(call, options, SCAN)
+  #scan(call: string, given: EventualMapScanOptions, isContested: boolean): ReturnType<EventualMaps['scan']> {
+    const options = checked(call, given, SCAN)
     const { prefix, from, until, limit = Number.POSITIVE_INFINITY } = options
     checkIntegerOrInfinity('limit', limit, 0)
     const isNewest = this.definition.merge === 'last-writer-wins'
@@ -370,17 +372,16 @@ export class EventualHandle<Value, Input>
   }
 
   /** This is the hot path, and no `async` function, which would cost another promise. */
-  set(key: string, value: Input, options: EventualSetOptions = NO_OPTIONS): Promise<EventualResult> {
+  set(key: string, value: Input, given: EventualSetOptions = NO_OPTIONS): Promise<EventualResult> {
     try {
       checkKey(key)
-      check('map.set', options, SET)
-      checkExpiry(options)
+      const options = checked('map.set', given, SET)
       // A write with a context keeps the values that the writer has not read.
       const merged = options.context === undefined ? 'replace' : 'beside'
       const type = this.#merge === 'last-writer-wins' ? 'newest' : merged
       return this.write(key, stepsOf(type, this.bytesOf(key, value)), options)
     } catch (error) {
-      return forCaller(Promise.reject(error), options?.signal)
+      return forCaller(Promise.reject(error), given?.signal)
     }
   }
 
@@ -456,10 +457,9 @@ export class KeepBothHandle<Value, Input>
     return withTtl(read, found)
   }
 
-  async set(key: string, value: Input, options: EventualSetOptions = NO_OPTIONS): Promise<EventualResult> {
+  async set(key: string, value: Input, given: EventualSetOptions = NO_OPTIONS): Promise<EventualResult> {
     checkKey(key)
-    check('map.set', options, SET)
-    checkExpiry(options)
+    const options = checked('map.set', given, SET)
     return this.write(key, stepsOf('beside', this.bytesOf(key, value)), options)
   }
 
@@ -513,12 +513,11 @@ export class CrdtHandle<Value, Draft>
   async change(
     key: string,
     change: (draft: Draft) => void,
-    options: EventualChangeOptions = NO_OPTIONS,
+    given: EventualChangeOptions = NO_OPTIONS,
   ): Promise<EventualResult> {
     checkKey(key)
     checkFunction('change', change)
-    check('map.change', options, CHANGE)
-    checkExpiry(options)
+    const options = checked('map.change', given, CHANGE)
     const target: CrdtTarget = { steps: [], path: '', codec: this.codec }
     const result: unknown = change(this.#type.draft(target))
     if (result instanceof Promise) {
@@ -546,8 +545,12 @@ function reason(): string {
   return "with `consistency: 'eventual'` each node answers alone: leave out `consistency` and `merge` for a map that has it"
 }
 
-function check(call: string, options: CallOptions, known: ReadonlySet<string>): void {
-  checkCallOfKind(call, options, known, reason)
+function checked<Options extends CallOptions<Duration> & ExpiryOptions<Duration>>(
+  call: string,
+  options: Options,
+  known: ReadonlySet<string>,
+): Checked<Options> & ExpiryOptions {
+  return checkedExpiry(checkedCallOfKind(call, options, known, reason))
 }
 
 /** Returns the step that writes a value. */
@@ -561,7 +564,7 @@ function withTtl<Result extends object>(result: Result, { ttl }: { readonly ttl?
   return ttl === undefined ? result : Object.assign(result, { ttl })
 }
 
-function callWith(options: EventualCallOptions): EventualOptions {
+function callWith(options: Checked<EventualCallOptions>): EventualOptions {
   return options.after === undefined ? callOf(options) : { ...callOf(options), after: readToken(options.after) }
 }
 

@@ -1,5 +1,6 @@
 /** Declares the definitions and the handles of eventually consistent maps. */
 
+import type { Duration } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ExpiryOptions, KeyRange, Receipt } from '../../../contract/contract.ts'
 import type { Crdt } from '../crdt/crdt.ts'
@@ -55,8 +56,8 @@ export interface EventualMapOptions<Merge> {
    * them. A type made by `crdt` merges all changes.
    */
   readonly merge: Merge
-  /** The time to live in milliseconds of each key whose write names no `ttl`. Default: keys do not expire. */
-  readonly ttl?: Millis
+  /** The time to live of each key whose write names no `ttl`. Default: keys do not expire. */
+  readonly ttl?: Duration
 }
 
 /** Options of an eventually consistent map whose values have a schema. */
@@ -66,7 +67,7 @@ export interface EventualSchemaOptions<Schema, Merge> extends EventualMapOptions
 }
 
 /** Options of every call on an eventually consistent map. */
-export interface EventualCallOptions extends CallOptions {
+export interface EventualCallOptions extends CallOptions<Duration> {
   /**
    * The `token` of an earlier call, also of another process. The call waits until its node has everything that the
    * earlier one has written or read, and fails with `TIMEOUT` if that does not arrive in time.
@@ -84,10 +85,10 @@ export interface EventualWriteOptions extends EventualCallOptions {
 }
 
 /** Options of `set` on an eventually consistent map. */
-export interface EventualSetOptions extends EventualWriteOptions, ExpiryOptions {}
+export interface EventualSetOptions extends EventualWriteOptions, ExpiryOptions<Duration> {}
 
 /** Options of `change` and `setMany` on an eventually consistent map. */
-export interface EventualChangeOptions extends EventualCallOptions, ExpiryOptions {}
+export interface EventualChangeOptions extends EventualCallOptions, ExpiryOptions<Duration> {}
 
 /** Options of `watch` on an eventually consistent map. */
 export interface EventualMapWatchOptions {
@@ -202,7 +203,7 @@ export interface EventualCalls<Value> {
    * Gives a key a new time to live, by default that of the map. With Infinity the key no longer expires. The result's
    * `existed` is false if the node had no value for the key.
    */
-  touch(key: string, ttl?: Millis, options?: EventualCallOptions): Promise<EventualDeletion>
+  touch(key: string, ttl?: Duration, options?: EventualCallOptions): Promise<EventualDeletion>
   /**
    * Yields the keys that have values in conflict. Write a value, or delete the key, with the conflict's `context` to
    * settle it. With a type made by `crdt`, the values are those of registers: setting the register again settles them.

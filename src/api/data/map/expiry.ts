@@ -1,6 +1,7 @@
 /** Checks and applies the options by which keys expire: `ttl`, `keepTtl`, and the `limit` of a cache. */
 
 import { badArgument, checkFlag, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
+import { type Duration, durationRule, millisOf } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -19,25 +20,28 @@ export interface Lifetime {
   readonly limit?: MapLimit
 }
 
-export function checkTtl(ttl: Millis, name = 'ttl'): void {
-  if (typeof ttl === 'number' && ttl >= 1 && (ttl <= TTL_LIMIT_MS || ttl === Number.POSITIVE_INFINITY)) return
-  const remedy =
-    typeof ttl === 'number' && ttl > TTL_LIMIT_MS
-      ? 'for a point in time, subtract Date.now()'
-      : 'to end a key now, delete it'
-  throw badArgument(name, `a number of milliseconds from 1 to ${TTL_LIMIT_MS} (ten years), or Infinity`, ttl, {
-    remedy,
-  })
+export function checkedTtl(given: Duration): Millis {
+  const ttl = millisOf(given)
+  if (ttl >= 1 && (ttl <= TTL_LIMIT_MS || ttl === Number.POSITIVE_INFINITY)) return ttl
+  const remedy = ttl > TTL_LIMIT_MS ? 'for a point in time, subtract Date.now()' : 'to end a key now, delete it'
+  throw badArgument(
+    'ttl',
+    `${durationRule(1, TTL_LIMIT_MS)}, or Infinity`,
+    given,
+    typeof given === 'number' ? { remedy } : {},
+  )
 }
 
-export function checkExpiry({ ttl, keepTtl }: ExpiryOptions): void {
-  if (ttl !== undefined) checkTtl(ttl)
-  if (keepTtl !== undefined) checkFlag('keepTtl', keepTtl)
+/** Checks the options, and copies them only if `ttl` is a text. */
+export function checkedExpiry<Options extends ExpiryOptions<Duration>>(options: Options): Options & ExpiryOptions {
+  const ttl = options.ttl === undefined ? undefined : checkedTtl(options.ttl)
+  if (options.keepTtl !== undefined) checkFlag('keepTtl', options.keepTtl)
+  return (ttl === options.ttl ? options : { ...options, ttl }) as Options & ExpiryOptions
 }
 
 /** Checks the options of `defineMap`, and returns those that were given. */
-export function checkedLifetime({ ttl, limit }: Lifetime): Lifetime {
-  if (ttl !== undefined) checkTtl(ttl)
+export function checkedLifetime(options: Pick<Lifetime, 'limit'> & ExpiryOptions<Duration>): Lifetime {
+  const { ttl, limit } = checkedExpiry(options)
   const timed = ttl === undefined || ttl === Number.POSITIVE_INFINITY ? {} : { ttl }
   if (limit === undefined) return timed
   refuseUnknownOptions('limit', limit, LIMIT_OPTIONS)

@@ -11,6 +11,7 @@ import {
   shown,
 } from '../../../base/argument.ts'
 import type { BytePool } from '../../../base/binary/byte-pool.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
@@ -24,7 +25,6 @@ import type {
   CallOptions,
   Change,
   Maps,
-  ReadOptions,
   ScannedEntry,
   ScanOptions,
   StoredValue,
@@ -32,12 +32,12 @@ import type {
   Written,
 } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
-import { CALL_OPTIONS, checkCall, NO_OPTIONS, plainFence } from '../call.ts'
+import { CALL_OPTIONS, checkedCall, NO_OPTIONS, plainFence } from '../call.ts'
 import { checkKeyOf, checkValue, rangeOf } from '../key.ts'
 import { type StandardSchema, unreadable, validate, whenValid } from '../schema.ts'
 import { orderlyEnd } from '../stream.ts'
 import { type CallEnd, endOfCall, isPromise, within } from '../waiting.ts'
-import { checkTtl, expiryOf } from './expiry.ts'
+import { checkedTtl, expiryOf } from './expiry.ts'
 import { deleteMany, type Encoded, getMany, setMany } from './many.ts'
 import type {
   GetOptions,
@@ -56,11 +56,12 @@ import type {
 } from './map.ts'
 import {
   type AnyWriteOptions,
-  checkRead,
+  checkedRead,
+  checkedWrite,
   checkReceipt,
-  checkWrite,
   hasAck,
   type LeaderWriteOptions,
+  type MapReadOptions,
   type MapWriteOptions,
   READ_OPTIONS,
   type WithReceipt,
@@ -152,10 +153,10 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
 
   get(key: string, options: GetOptions & WithReceipt): Promise<Versioned<Value | undefined>>
   get(key: string, options?: GetOptions): Promise<Versioned<Value> | undefined>
-  get(key: string, options: GetOptions = NO_OPTIONS): Promise<Versioned<Value | undefined> | undefined> {
+  get(key: string, given: GetOptions = NO_OPTIONS): Promise<Versioned<Value | undefined> | undefined> {
     try {
       checkKeyOf(this.name, key)
-      checkRead('map.get', options, GET_OPTIONS)
+      const options = checkedRead('map.get', given, GET_OPTIONS)
       checkReceipt(options)
       const end = this.#endOfReading(options)
       const { onPartition } = this.#definition
@@ -170,20 +171,20 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
         return answer instanceof Promise ? forCaller(answer, options.signal) : answer
       }, rethrowing(options.signal))
     } catch (error) {
-      return forCaller(Promise.reject(error), options?.signal)
+      return forCaller(Promise.reject(error), given?.signal)
     }
   }
 
   set(key: string, value: Input, options: LeaderWriteOptions): Promise<Accepted>
   set(key: string, value: Input, options?: MapWriteOptions): Promise<Written>
-  set(key: string, value: Input, options: AnyWriteOptions = NO_OPTIONS): Promise<Accepted> {
+  set(key: string, value: Input, options: AnyWriteOptions<Duration> = NO_OPTIONS): Promise<Accepted> {
     return forWriter(this.#set(key, value, options), options?.signal, this.#parts)
   }
 
-  #set(key: string, value: Input, options: AnyWriteOptions): Promise<Accepted> {
+  #set(key: string, value: Input, given: AnyWriteOptions<Duration>): Promise<Accepted> {
     try {
       checkKeyOf(this.name, key)
-      checkWrite('map.set', options)
+      const options = checkedWrite('map.set', given)
       return this.#trimming(this.#inTurn(key, this.#bytesOf(key, value), this.#timed(options)))
     } catch (error) {
       return Promise.reject(error)
@@ -192,14 +193,14 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
 
   delete(key: string, options: LeaderWriteOptions): Promise<Accepted>
   delete(key: string, options?: MapWriteOptions): Promise<Written & { readonly existed: boolean }>
-  delete(key: string, options: AnyWriteOptions = NO_OPTIONS): Promise<Accepted> {
+  delete(key: string, options: AnyWriteOptions<Duration> = NO_OPTIONS): Promise<Accepted> {
     return forWriter(this.#delete(key, options), options?.signal, this.#parts)
   }
 
-  #delete(key: string, options: AnyWriteOptions): Promise<Accepted> {
+  #delete(key: string, given: AnyWriteOptions<Duration>): Promise<Accepted> {
     try {
       checkKeyOf(this.name, key)
-      checkWrite('map.delete', options)
+      const options = checkedWrite('map.delete', given)
       return this.#inTurn(key, undefined, options)
     } catch (error) {
       return Promise.reject(error)
@@ -208,15 +209,15 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
 
   async touch(
     key: string,
-    given?: Millis,
-    options: SwapOptions = NO_OPTIONS,
+    duration?: Duration,
+    given: SwapOptions = NO_OPTIONS,
   ): Promise<Written & { readonly existed: boolean }> {
     checkKeyOf(this.name, key)
-    checkWrite('map.touch', options)
-    const ttl = given ?? this.#definition.ttl
-    if (ttl === undefined)
+    const options = checkedWrite('map.touch', given)
+    const wanted = duration ?? this.#definition.ttl
+    if (wanted === undefined)
       throw invalidArgument(`map.touch needs a \`ttl\`, because the map '${this.name}' defines none`)
-    checkTtl(ttl)
+    const ttl = checkedTtl(wanted)
     const { expiry } = this.#parts.driver
     return await this.#afterEarlier(key, undefined, options, (_, left) => expiry.touch(this.name, key, ttl, left))
   }
@@ -225,11 +226,11 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     return forWriter(this.#increment(key, by, options), options?.signal, this.#parts)
   }
 
-  #increment(key: string, by: number, options: IncrementOptions): Promise<Versioned<number>> {
+  #increment(key: string, by: number, given: IncrementOptions): Promise<Versioned<number>> {
     try {
       checkKeyOf(this.name, key)
       checkInteger('by', by, -MOST)
-      checkWrite('map.increment', options)
+      const options = checkedWrite('map.increment', given)
       const { min = -MOST, max = MOST } = options
       checkInteger('min', min, -MOST)
       checkInteger('max', max, min)
@@ -247,52 +248,51 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   async getAndSet(
     key: string,
     value: Input,
-    options: WriteOptions = NO_OPTIONS,
+    given: WriteOptions<Duration> = NO_OPTIONS,
   ): Promise<Versioned<Value> | undefined> {
     checkKeyOf(this.name, key)
-    checkWrite('map.getAndSet', options)
+    const options = checkedWrite('map.getAndSet', given)
     return await this.#trimming(this.#swap(key, this.#bytesOf(key, value), this.#timed(options)))
   }
 
-  async getAndDelete(key: string, options: SwapOptions = NO_OPTIONS): Promise<Versioned<Value> | undefined> {
+  async getAndDelete(key: string, given: SwapOptions = NO_OPTIONS): Promise<Versioned<Value> | undefined> {
     checkKeyOf(this.name, key)
-    checkWrite('map.getAndDelete', options)
+    const options = checkedWrite('map.getAndDelete', given)
     return await this.#swap(key, undefined, options)
   }
 
-  async getMany(keys: Iterable<string>, options: ReadOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
-    checkRead('map.getMany', options)
+  async getMany(keys: Iterable<string>, given: MapReadOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
+    const options = checkedRead('map.getMany', given)
     return getMany(this.name, keys, (key) => this.get(key, options))
   }
 
   async setMany(entries: Iterable<readonly [string, Input]>, given: ManyWriteOptions = NO_OPTIONS): Promise<Written[]> {
-    checkWrite('map.setMany', given)
-    const options = this.#timed(given)
+    const options = this.#timed(checkedWrite('map.setMany', given))
     const write = (key: string, value: Encoded): Promise<Written> =>
       this.#inTurn(key, value, options) as Promise<Written>
     return this.#trimming(setMany(this.name, entries, (key, value) => this.#bytesOf(key, value), write))
   }
 
-  async deleteMany(keys: Iterable<string>, options: SwapOptions = NO_OPTIONS): Promise<number> {
-    checkWrite('map.deleteMany', options)
+  async deleteMany(keys: Iterable<string>, given: SwapOptions = NO_OPTIONS): Promise<number> {
+    const options = checkedWrite('map.deleteMany', given)
     return deleteMany(this.name, keys, (key) => this.delete(key, options))
   }
 
   remember(
     key: string,
     compute: () => Input | PromiseLike<Input>,
-    options: RememberOptions = NO_OPTIONS,
+    given: RememberOptions = NO_OPTIONS,
   ): Promise<Value> {
     // A hit is as fast as `get`, so `publicCalls` would cost too much.
     let thrown: unknown
     const failed = (error: unknown): Promise<never> => {
-      if (error === options?.signal?.reason) throw error
+      if (error === given?.signal?.reason) throw error
       return rethrow(error, failed, error === thrown ? 'application' : 'troupe')
     }
     try {
       checkKeyOf(this.name, key)
       checkFunction('compute', compute)
-      checkWrite('map.remember', options)
+      const options = checkedWrite('map.remember', given)
       const expiry = expiryOf(this.#definition, options, this.#parts.driver)
       const end = endOfCall(this.#parts, options)
       const { computations, trimmer } = this.#parts
@@ -319,8 +319,8 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     }
   }
 
-  async clear(options: CallOptions = NO_OPTIONS): Promise<number> {
-    checkCall('map.clear', options, CALL_OPTIONS)
+  async clear(given: CallOptions<Duration> = NO_OPTIONS): Promise<number> {
+    const options = checkedCall('map.clear', given, CALL_OPTIONS)
     const clear = this.#maps.clear?.bind(this.#maps)
     const write = { map: this.name, key: ALL_KEYS, value: undefined, options, hasSteps: true } as const
     if (clear !== undefined) return this.#parts.writes.enter(write, this.#parts, (_, left) => clear(this.name, left))
@@ -335,10 +335,10 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   ): Promise<Versioned<Value>> {
     checkKeyOf(this.name, key)
     checkFunction('change', change)
-    checkWrite('map.update', given)
+    const options = checkedWrite('map.update', given)
     const held = this.#parts.writes.hold(this.name, key)
     try {
-      return await this.#update(key, change, given, held)
+      return await this.#update(key, change, options, held)
     } finally {
       held.leave()
     }
@@ -347,7 +347,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   async #update(
     key: string,
     change: (value: Value | undefined) => Input | Promise<Input>,
-    given: UpdateOptions,
+    given: WriteOptions,
     held: HeldLine,
   ): Promise<Versioned<Value>> {
     const { fence, ttl, ...options } = given
@@ -401,8 +401,8 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     }
   }
 
-  scan(options: MapScanOptions = NO_OPTIONS): AsyncIterable<MapEntry<Value>> {
-    checkRead('map.scan', options, SCAN_OPTIONS)
+  scan(given: MapScanOptions = NO_OPTIONS): AsyncIterable<MapEntry<Value>> {
+    const options = checkedRead('map.scan', given, SCAN_OPTIONS)
     const { prefix, from, until, reverse = false, limit = Number.POSITIVE_INFINITY, onMissing, ...read } = options
     checkFlag('reverse', reverse)
     checkIntegerOrInfinity('limit', limit, 0)
@@ -414,8 +414,8 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     )
   }
 
-  watch(options: MapWatchOptions = NO_OPTIONS): AsyncIterable<MapChange<Value>> {
-    checkCall('map.watch', options, WATCH_OPTIONS)
+  watch(given: MapWatchOptions = NO_OPTIONS): AsyncIterable<MapChange<Value>> {
+    const options = checkedCall('map.watch', given, WATCH_OPTIONS)
     const { prefix, range, ...watch } = options
     if (range !== undefined) refuseUnknownOptions('range', range, RANGE_BOUNDS)
     const { from: position, onStanding } = watch

@@ -1,7 +1,10 @@
 /** The options of reads and writes of maps, such as `ack`: how many replicas must have a write. */
 
 import { badArgument, checkChoice, checkFlag, invalidArgument } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { eitherName } from '../../../base/former-names.ts'
+import type { Millis } from '../../../base/time.ts'
 import type {
   Accepted,
   AckOptions,
@@ -12,11 +15,28 @@ import type {
   WriteOptions,
 } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
-import { CALL_OPTIONS, checkCall, checkFence } from '../call.ts'
-import { checkExpiry, EXPIRY_OPTIONS } from './expiry.ts'
+import { CALL_OPTIONS, checkedCall, checkFence } from '../call.ts'
+import { checkedExpiry, EXPIRY_OPTIONS } from './expiry.ts'
+
+/** Options of a read of a map. */
+export interface MapReadOptions extends CallOptions<Duration> {
+  /**
+   * How fresh the read must be. `'linearizable'` (the default): it sees every write that was acknowledged before the
+   * call. `'local'`: the nearest replica answers with what it has, and `receipt.ageMs` says how old that is.
+   * `{ maxStaleness }`: the same, but the read fails when that replica is older.
+   */
+  readonly read?:
+    | 'linearizable'
+    | 'local'
+    | { readonly maxStaleness: Duration }
+    | {
+        /** @deprecated Use `maxStaleness`. */
+        readonly maxStalenessMs: Millis
+      }
+}
 
 /** Options of a write of a map that is committed before the call resolves. */
-export interface MapWriteOptions extends WriteOptions {
+export interface MapWriteOptions extends WriteOptions<Duration> {
   /**
    * Which replicas must have the write before the call resolves: a majority (`'quorum'`, the default), or `'all'`. While
    * a replica is down, a call with `'all'` ends with `OUTCOME_UNKNOWN` at its `timeout`, although the write has usually
@@ -26,7 +46,7 @@ export interface MapWriteOptions extends WriteOptions {
 }
 
 /** Options of a write of a map that waits for the leader only. */
-export interface LeaderWriteOptions extends CallOptions, ExpiryOptions {
+export interface LeaderWriteOptions extends CallOptions<Duration>, ExpiryOptions<Duration> {
   /**
    * The call resolves once the leader has stored the write, before it is executed. The write is lost if the leader fails
    * or is cut off before a majority has it, and the next read need not see it.
@@ -38,15 +58,18 @@ export interface LeaderWriteOptions extends CallOptions, ExpiryOptions {
   readonly fence?: never
 }
 
-export type AnyWriteOptions = WriteOptions & { readonly ack?: 'leader' | 'quorum' | 'all' }
+export type AnyWriteOptions<Time = Millis> = WriteOptions<Time> & { readonly ack?: 'leader' | 'quorum' | 'all' }
 
 export const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'read'])
 
-export function checkRead(call: string, options: ReadOptions, known: ReadonlySet<string> = READ_OPTIONS): void {
-  checkCall(call, options, known)
-  if (options.read !== undefined && !isReadLevel(options.read)) {
-    throw badArgument('read', `'linearizable', 'local' or { maxStalenessMs: milliseconds }`, options.read)
-  }
+export function checkedRead<Options extends MapReadOptions>(
+  call: string,
+  given: Options,
+  known: ReadonlySet<string> = READ_OPTIONS,
+): Options & ReadOptions {
+  const options = checkedCall(call, given, known)
+  const read = options.read === undefined ? undefined : readLevelOf(options.read)
+  return (read === options.read ? options : { ...options, read }) as Options & ReadOptions
 }
 
 type WriteCall =
@@ -68,9 +91,11 @@ const WRITE_OPTIONS: Readonly<Record<WriteCall, ReadonlySet<string>>> = {
   'map.remember': known('ttl'),
 }
 
-export function checkWrite(call: WriteCall, options: AnyWriteOptions): void {
-  checkCall(call, options, WRITE_OPTIONS[call])
-  checkExpiry(options)
+export function checkedWrite<Options extends AnyWriteOptions<Duration>>(
+  call: WriteCall,
+  given: Options,
+): Options & WriteOptions {
+  const options = checkedExpiry(checkedCall(call, given, WRITE_OPTIONS[call]))
   checkAck(options)
   checkFence(options.fence)
   const { ifRevision } = options
@@ -78,13 +103,17 @@ export function checkWrite(call: WriteCall, options: AnyWriteOptions): void {
     const remedy = 'pass the `revision` of an entry, or 0n for a key that must not exist yet'
     throw badArgument('ifRevision', 'a bigint of at least 0n', ifRevision, { remedy })
   }
+  return options
 }
 
-function isReadLevel(read: ReadLevel): boolean {
-  if (typeof read === 'string') return read === 'linearizable' || read === 'local'
-  return (
-    typeof read === 'object' && read !== null && typeof read.maxStalenessMs === 'number' && read.maxStalenessMs >= 0
-  )
+/** Returns a read level as drivers take it. */
+function readLevelOf(read: MapReadOptions['read']): ReadLevel {
+  if (read === 'linearizable' || read === 'local') return read
+  const { maxStaleness, maxStalenessMs: former } = Object(read) as Readonly<Record<string, unknown>>
+  const given = eitherName('maxStaleness', maxStaleness, 'maxStalenessMs', former)
+  if (given === undefined) throw badArgument('read', "'linearizable', 'local' or { maxStaleness }", read)
+  const maxStalenessMs = checkedDuration('read.maxStaleness', given, 0, Number.POSITIVE_INFINITY)
+  return maxStaleness === undefined && maxStalenessMs === former ? (read as ReadLevel) : { maxStalenessMs }
 }
 
 function checkAck(options: AnyWriteOptions): void {

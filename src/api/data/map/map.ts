@@ -1,6 +1,7 @@
 /** Defines maps of every kind, and declares the handle of the strongly consistent ones. */
 
 import { badArgument, checkChoice, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import {
   DIRECTORY_PLACEMENT,
   directoryName,
@@ -18,14 +19,13 @@ import type {
   KeyRange,
   MapLimit,
   OnPartition,
-  ReadOptions,
   Receipt,
   Revision,
   WriteOptions,
   Written,
 } from '../../../contract/contract.ts'
 import type { MissingShard } from '../../../contract/facet/map.ts'
-import { type CacheOptions, cacheOf } from '../cache/cache-options.ts'
+import { type CacheLimits, type CacheOptions, cacheOf } from '../cache/cache-options.ts'
 import { type Crdt, checkCrdt } from '../crdt/crdt.ts'
 import { checkName, checkSchema, placedName } from '../name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../schema.ts'
@@ -39,7 +39,7 @@ import type {
   MergeFunction,
 } from './eventual-map.ts'
 import { checkedLifetime, type Lifetime } from './expiry.ts'
-import type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './map-options.ts'
+import type { LeaderWriteOptions, MapReadOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './map-options.ts'
 
 /**
  * The name and the schema of a map. Made by {@link defineMap}; share one definition among all modules that use the map.
@@ -54,7 +54,7 @@ export interface MapDefinition<Value, Input = Value> extends Lifetime, ValuesOpt
   /** See {@link MapOptions}. */
   readonly onPartition: OnPartition
   /** The limits of each program's cache, if the map has one. */
-  readonly cache?: Required<CacheOptions>
+  readonly cache?: CacheLimits
   /** Checks the values of the map; undefined if any value is allowed. */
   readonly schema: StandardSchema<Input, Value> | undefined
 }
@@ -86,8 +86,8 @@ export interface MapOptions {
    * by `troupe.cluster.resize`. The same name with another `sharding` is another map.
    */
   readonly sharding?: 'hash' | 'hash-range' | 'range' | 'directory'
-  /** The time to live in milliseconds of each key whose write names no `ttl`. Default: keys do not expire. */
-  readonly ttl?: Millis
+  /** The time to live of each key whose write names no `ttl`. Default: keys do not expire. */
+  readonly ttl?: Duration
   /**
    * Makes the map a cache: above this size, it drops the keys that were read or written longest ago. A program that has
    * written to the map does so a moment later, so the map can exceed its limit briefly. Watches get `'expired'`.
@@ -95,7 +95,7 @@ export interface MapOptions {
   readonly limit?: MapLimit
   /**
    * Lets `get` answer from the memory of this program. Such an answer has the guarantee `'cached'`, and is at most
-   * `maxStalenessMs` old, by default a second. The program reads its own writes. Default false.
+   * `maxStaleness` old, by default a second. The program reads its own writes. Default false.
    */
   readonly cache?: boolean | CacheOptions
 }
@@ -246,7 +246,7 @@ function fullName(name: string, sharding: Sharding, placement: string | undefine
 
 type Sharding = Required<MapOptions>['sharding']
 
-interface AnyOptions extends Lifetime, ValuesOption {
+interface AnyOptions extends Pick<MapOptions, 'ttl' | 'limit'>, ValuesOption {
   readonly consistency?: 'strong' | 'eventual'
   readonly onPartition?: OnPartition
   readonly placement?: string
@@ -294,7 +294,7 @@ export interface Versioned<Value> {
 }
 
 /** Options of `map.get`. */
-export interface GetOptions extends ReadOptions, ReceiptOption {}
+export interface GetOptions extends MapReadOptions, ReceiptOption {}
 
 /** An entry that a scan yields. */
 export interface MapEntry<Value> {
@@ -335,7 +335,7 @@ export type MapChange<Value> =
     }
 
 /** Options of `map.scan`: which entries it yields, and in which direction. */
-export interface MapScanOptions extends ReadOptions {
+export interface MapScanOptions extends MapReadOptions {
   /** Yields only keys with this prefix. Cannot be combined with `from` and `until`. */
   readonly prefix?: string
   /** Yields only keys from this one on (included). Default: from the first key. */
@@ -354,38 +354,38 @@ export interface MapScanOptions extends ReadOptions {
 }
 
 /** Options of `map.update`. */
-export interface UpdateOptions extends CallOptions {
+export interface UpdateOptions extends CallOptions<Duration> {
   /**
    * A lock, an elected leader's `Office`, or the result of `readSequencer` on which the update relies. The update fails
    * with `FENCED` if the key's shard has seen a newer token.
    */
   readonly fence?: Fence
   /** The new time to live of the key. Default: a present key keeps its own, and a new key gets that of the map. */
-  readonly ttl?: Millis
+  readonly ttl?: Duration
 }
 
 /** Options of `map.increment`. */
-export interface IncrementOptions extends CallOptions {
+export interface IncrementOptions extends CallOptions<Duration> {
   /** The count does not fall below this. A lower count can still rise. Default: the lowest safe integer. */
   readonly min?: number
   /** The count does not rise above this. A higher count can still fall. Default: the highest safe integer. */
   readonly max?: number
   /** The time to live of a key that the call creates. A present key keeps its own. Default: that of the map. */
-  readonly ttl?: Millis
+  readonly ttl?: Duration
   /** See {@link UpdateOptions}. */
   readonly fence?: Fence
 }
 
 /** Options of `map.getAndDelete` and `map.touch`. */
-export type SwapOptions = Omit<WriteOptions, keyof ExpiryOptions>
+export type SwapOptions = Omit<WriteOptions<Duration>, keyof ExpiryOptions<Duration>>
 
 /** Options of `map.setMany`, which count for each of its keys. */
-export type ManyWriteOptions = Omit<WriteOptions, 'ifRevision'>
+export type ManyWriteOptions = Omit<WriteOptions<Duration>, 'ifRevision'>
 
 /** Options of `map.remember`. */
-export interface RememberOptions extends CallOptions {
+export interface RememberOptions extends CallOptions<Duration> {
   /** The time to live of the computed value. Default: that of the map. */
-  readonly ttl?: Millis
+  readonly ttl?: Duration
 }
 
 /** Options of `map.watch`: which changes it yields, and where it begins. */
@@ -431,7 +431,7 @@ export interface TroupeMap<Value, Input = Value> {
 
   /**
    * Reads a key, and resolves with undefined if it is absent. By default the read is linearizable: it sees every write
-   * that was acknowledged before the call. With `read: 'local'` or `{ maxStalenessMs }` the nearest replica answers,
+   * that was acknowledged before the call. With `read: 'local'` or `{ maxStaleness }` the nearest replica answers,
    * and the value may be older; `receipt.ageMs` says how old. With `receipt: true`, an absent key has the value undefined
    * and the revision 0n. In a map with `cache`, a call without `read` may get its answer from this program's memory.
    *
@@ -452,7 +452,7 @@ export interface TroupeMap<Value, Input = Value> {
    *
    * @example
    * await map.set('ann', { name: 'Ann' }, { ifRevision: 0n })
-   * await map.set(token, session, { ttl: 3_600_000 })
+   * await map.set(token, session, { ttl: '1h' })
    */
   set(key: string, value: Input, options: LeaderWriteOptions): Promise<Accepted>
   set(key: string, value: Input, options?: MapWriteOptions): Promise<Written>
@@ -470,9 +470,9 @@ export interface TroupeMap<Value, Input = Value> {
    * `existed` is false if the key was absent. Like every write, this gives the key a new revision, and watches see it.
    *
    * @example
-   * await map.touch(token, 3_600_000)
+   * await map.touch(token, '1h')
    */
-  touch(key: string, ttl?: Millis, options?: SwapOptions): Promise<Written & { readonly existed: boolean }>
+  touch(key: string, ttl?: Duration, options?: SwapOptions): Promise<Written & { readonly existed: boolean }>
 
   /**
    * Adds an integer to the value of a key, in the shard and in one round trip. An absent key counts as 0. The call fails
@@ -491,7 +491,7 @@ export interface TroupeMap<Value, Input = Value> {
   ): Promise<Versioned<number>>
 
   /** Writes a value like `set`, and resolves with the entry that it has replaced; with undefined for a new key. */
-  getAndSet(key: string, value: Input, options?: WriteOptions): Promise<Versioned<Value> | undefined>
+  getAndSet(key: string, value: Input, options?: WriteOptions<Duration>): Promise<Versioned<Value> | undefined>
 
   /** Deletes a key, and resolves with its entry; with undefined if it was absent. Only one caller gets each entry. */
   getAndDelete(key: string, options?: SwapOptions): Promise<Versioned<Value> | undefined>
@@ -500,7 +500,7 @@ export interface TroupeMap<Value, Input = Value> {
    * Reads up to 10,000 keys in one round trip, and resolves with their entries in the same order. Each key is a read of
    * its own. Use `troupe.transaction` to see several keys as they were at one moment.
    */
-  getMany(keys: Iterable<string>, options?: ReadOptions): Promise<(Versioned<Value> | undefined)[]>
+  getMany(keys: Iterable<string>, options?: MapReadOptions): Promise<(Versioned<Value> | undefined)[]>
 
   /**
    * Writes up to 10,000 keys, with 32 MiB together, in one round trip. All values are checked first. Each key is a write
@@ -508,7 +508,7 @@ export interface TroupeMap<Value, Input = Value> {
    * none.
    *
    * @example
-   * await map.setMany(Object.entries({ ann: 1, bob: 2 }), { ttl: 60_000 })
+   * await map.setMany(Object.entries({ ann: 1, bob: 2 }), { ttl: '1m' })
    */
   setMany(entries: Iterable<readonly [key: string, value: Input]>, options?: ManyWriteOptions): Promise<Written[]>
 
@@ -524,7 +524,7 @@ export interface TroupeMap<Value, Input = Value> {
    * That happens also if the computing program dies or stalls for 5 s. The first stored value counts for all.
    *
    * @example
-   * const page = await pages.remember(url, () => render(url), { ttl: 60_000 })
+   * const page = await pages.remember(url, () => render(url), { ttl: '1m' })
    */
   remember(key: string, compute: () => Input | PromiseLike<Input>, options?: RememberOptions): Promise<Value>
 
@@ -538,7 +538,7 @@ export interface TroupeMap<Value, Input = Value> {
    * @example
    * await troupe.map(sessions).clear()
    */
-  clear(options?: CallOptions): Promise<number>
+  clear(options?: CallOptions<Duration>): Promise<number>
 
   /**
    * Changes a value atomically: reads it, calls `change` with it (undefined if the key is absent), and writes what
@@ -553,7 +553,7 @@ export interface TroupeMap<Value, Input = Value> {
    * longer than a second no longer delays them.
    *
    * @example
-   * await map.update('visits', (count = 0) => count + 1, { timeout: 2_000 })
+   * await map.update('visits', (count = 0) => count + 1, { timeout: '2s' })
    */
   update(
     key: string,

@@ -1,5 +1,6 @@
 /** Implements the calls of a Paxos map with those of a map, and refuses what it does not have. */
 
+import type { Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { CallOptions, Maps, Registers, Written } from '../../../contract/contract.ts'
@@ -9,7 +10,7 @@ import type { MapEntry, PaxosMapDefinition, Versioned } from './map.ts'
 import { type HandleParts, MapHandle } from './map-handle.ts'
 import type { WithReceipt } from './map-options.ts'
 import type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './paxos-map.ts'
-import { checkCallOfKind, refuseOtherCalls } from './strong-only.ts'
+import { checkedCallOfKind, refuseOtherCalls } from './strong-only.ts'
 import type { UpdateQueues } from './update-queue.ts'
 
 const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'receipt'])
@@ -50,17 +51,23 @@ export class PaxosHandle<Value, Input> implements PaxosMap<Value, Input> {
     return this.#map.delete(key, options)
   }
 
-  async getMany(keys: Iterable<string>, options: CallOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
+  async getMany(
+    keys: Iterable<string>,
+    options: CallOptions<Duration> = NO_OPTIONS,
+  ): Promise<(Versioned<Value> | undefined)[]> {
     check('map.getMany', options, CALL_OPTIONS)
     return this.#map.getMany(keys, options)
   }
 
-  async setMany(entries: Iterable<readonly [string, Input]>, options: CallOptions = NO_OPTIONS): Promise<Written[]> {
+  async setMany(
+    entries: Iterable<readonly [string, Input]>,
+    options: CallOptions<Duration> = NO_OPTIONS,
+  ): Promise<Written[]> {
     check('map.setMany', options, CALL_OPTIONS)
     return this.#map.setMany(entries, options)
   }
 
-  async deleteMany(keys: Iterable<string>, options: CallOptions = NO_OPTIONS): Promise<number> {
+  async deleteMany(keys: Iterable<string>, options: CallOptions<Duration> = NO_OPTIONS): Promise<number> {
     check('map.deleteMany', options, CALL_OPTIONS)
     return this.#map.deleteMany(keys, options)
   }
@@ -68,7 +75,7 @@ export class PaxosHandle<Value, Input> implements PaxosMap<Value, Input> {
   async update(
     key: string,
     change: (value: Value | undefined) => Input | Promise<Input>,
-    options: CallOptions = NO_OPTIONS,
+    options: CallOptions<Duration> = NO_OPTIONS,
   ): Promise<Versioned<Value>> {
     check('map.update', options, CALL_OPTIONS)
     return this.#map.update(key, change, options)
@@ -84,8 +91,8 @@ function reason(): string {
   return "`consensus: 'paxos'` makes each of its keys a register of its own: leave `consensus` out for a map that has it"
 }
 
-function check(call: string, options: CallOptions, known: ReadonlySet<string>): void {
-  checkCallOfKind(call, options, known, reason)
+function check(call: string, options: CallOptions<Duration>, known: ReadonlySet<string>): void {
+  checkedCallOfKind(call, options, known, reason)
 }
 
 /** Returns parts whose calls of maps go to the registers. */

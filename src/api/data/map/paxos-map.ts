@@ -1,20 +1,21 @@
 /** Declares the handle of a map whose keys are Paxos registers. */
 
+import type { Duration } from '../../../base/duration.ts'
 import type { CallOptions, Revision, Written } from '../../../contract/contract.ts'
 import type { MapEntry, Versioned } from './map.ts'
 import type { ReceiptOption, WithReceipt } from './map-options.ts'
 
 /** Options of `get` on a Paxos map. */
-export interface PaxosGetOptions extends CallOptions, ReceiptOption {}
+export interface PaxosGetOptions extends CallOptions<Duration>, ReceiptOption {}
 
 /** Options of a write of a Paxos map. */
-export interface PaxosWriteOptions extends CallOptions {
+export interface PaxosWriteOptions extends CallOptions<Duration> {
   /** The write happens only if the key still has this revision, or for `0n` only if the key is absent. */
   readonly ifRevision?: Revision
 }
 
 /** Options of `scan` of a Paxos map: which entries it yields. */
-export interface PaxosScanOptions extends CallOptions {
+export interface PaxosScanOptions extends CallOptions<Duration> {
   /** Yields only keys with this prefix. Cannot be combined with `from` and `until`. */
   readonly prefix?: string
   /** Yields only keys from this one on (included). Default: from the first key. */
@@ -53,16 +54,16 @@ export interface PaxosMap<Value, Input = Value> {
   delete(key: string, options?: PaxosWriteOptions): Promise<Written & { readonly existed: boolean }>
 
   /** Reads up to 10,000 keys, and resolves with their entries in the same order. Each key is a read of its own. */
-  getMany(keys: Iterable<string>, options?: CallOptions): Promise<(Versioned<Value> | undefined)[]>
+  getMany(keys: Iterable<string>, options?: CallOptions<Duration>): Promise<(Versioned<Value> | undefined)[]>
 
   /**
    * Writes up to 10,000 keys, with 32 MiB together. Each key is a write of its own: if only some succeed, the `outcome` of
    * the error is `'unknown'`.
    */
-  setMany(entries: Iterable<readonly [key: string, value: Input]>, options?: CallOptions): Promise<Written[]>
+  setMany(entries: Iterable<readonly [key: string, value: Input]>, options?: CallOptions<Duration>): Promise<Written[]>
 
   /** Deletes up to 10,000 keys as `setMany` writes them. Resolves with the number of those that were present. */
-  deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<number>
+  deleteMany(keys: Iterable<string>, options?: CallOptions<Duration>): Promise<number>
 
   /**
    * Changes a value atomically: reads it, calls `change` with it (undefined if the key is absent), and writes what
@@ -76,7 +77,7 @@ export interface PaxosMap<Value, Input = Value> {
   update(
     key: string,
     change: (value: Value | undefined) => Input | Promise<Input>,
-    options?: CallOptions,
+    options?: CallOptions<Duration>,
   ): Promise<Versioned<Value>>
 
   /**

@@ -4,9 +4,10 @@
  */
 
 import { invalidArgument } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { checkCall, NO_OPTIONS } from '../call.ts'
+import { type Checked, checkedCall } from '../call.ts'
 import { EXPIRY_OPTIONS } from './expiry.ts'
 import { MapHandle } from './map-handle.ts'
 
@@ -44,12 +45,16 @@ export function refuseOtherCalls({ prototype }: { readonly prototype: object }, 
   }
 }
 
-/** Like `checkCall`, but explains an unknown option that strong maps have. */
-export function checkCallOfKind(call: string, options: CallOptions, known: ReadonlySet<string>, reason: Reason): void {
-  if (options === NO_OPTIONS) return
+/** Like `checkedCall`, but explains an unknown option that strong maps have. */
+export function checkedCallOfKind<Options extends CallOptions<Duration>>(
+  call: string,
+  options: Options,
+  known: ReadonlySet<string>,
+  reason: Reason,
+): Checked<Options> {
   for (const name in options) {
     if (!known.has(name) && STRONG_OPTIONS[call]?.includes(name) === true)
       throw invalidArgument(`${call} has no option '${name}' on this map, because ${reason(name)}`)
   }
-  checkCall(call, options, known)
+  return checkedCall(call, options, known)
 }

@@ -1,9 +1,10 @@
 /** Implements the administration of entities: reads their map, and lets the programs that run them change it. */
 
 import { checkIntegerOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions, StoredValue } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkedCall, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound, checkKey, checkValue, endOfPrefix } from '../../data/key.ts'
 import type { EntityCollection, EntityIdsOptions, InspectedEntity } from '../definition/collection.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
@@ -37,8 +38,8 @@ export class StoredEntities implements EntityCollection {
     this.#caller = caller
   }
 
-  async *ids(options: EntityIdsOptions = NO_OPTIONS): AsyncGenerator<string> {
-    checkCall('entities.ids', options, IDS_OPTIONS)
+  async *ids(given: EntityIdsOptions = NO_OPTIONS): AsyncGenerator<string> {
+    const options = checkedCall('entities.ids', given, IDS_OPTIONS)
     const { prefix = '', limit = Number.POSITIVE_INFINITY } = options
     checkBound('prefix', prefix)
     checkIntegerOrInfinity('limit', limit, 0)
@@ -55,29 +56,29 @@ export class StoredEntities implements EntityCollection {
     }
   }
 
-  async exists(id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+  async exists(id: string, options: CallOptions<Duration> = NO_OPTIONS): Promise<boolean> {
     return (await this.inspect(id, options)) !== undefined
   }
 
-  async inspect(id: string, options: CallOptions = NO_OPTIONS): Promise<InspectedEntity | undefined> {
-    checkCall('entities.inspect', options, CALL_OPTIONS)
+  async inspect(id: string, given: CallOptions<Duration> = NO_OPTIONS): Promise<InspectedEntity | undefined> {
+    const options = checkedCall('entities.inspect', given, CALL_OPTIONS)
     checkKey(id)
     const found = await this.#placement.load(id, callOf(options))
     return found.value === undefined ? undefined : this.#inspected(id, found)
   }
 
-  async repair(id: string, state: unknown, options: CallOptions = NO_OPTIONS): Promise<void> {
+  async repair(id: string, state: unknown, options: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
     refuseUnknownOptions('entities.repair', options, CALL_OPTIONS)
     checkValue(id, state)
     await this.#order('repair', id, [state], options)
   }
 
-  async delete(id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+  async delete(id: string, options: CallOptions<Duration> = NO_OPTIONS): Promise<boolean> {
     return (await this.#order('delete', id, [], options)) === true
   }
 
-  #order(order: Order, id: string, input: readonly unknown[], options: CallOptions): Promise<unknown> {
-    checkCall(`entities.${order}`, options, CALL_OPTIONS)
+  #order(order: Order, id: string, input: readonly unknown[], given: CallOptions<Duration>): Promise<unknown> {
+    const options = checkedCall(`entities.${order}`, given, CALL_OPTIONS)
     checkKey(id)
     return this.#caller.call({ id, handler: '', input, order }, options, undefined)
   }

@@ -1,9 +1,10 @@
 /** Makes the handles through which programs call entities. */
 
 import { refuseUnknownOptions } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, callOf, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkedCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../definition/entity.ts'
 import type { DueTimer, Order, Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
@@ -48,13 +49,13 @@ class Handle {
     this.#options = target.options
   }
 
-  with(options: CallOptions): Handle {
+  with(options: CallOptions<Duration>): Handle {
     // Leave the signal out: if it has aborted, the calls reject, as those of maps do.
     refuseUnknownOptions('entity.with', options, CALL_OPTIONS)
     const { signal, ...others } = options
     checkSignal(signal)
-    checkCall('entity.with', others, CALL_OPTIONS)
-    return new this.#maker(this.#maker, this.#caller, { id: this.#id, run: this.#run, options: callOf(options) })
+    const call = callOf({ ...checkedCall('entity.with', others, CALL_OPTIONS), ...(signal && { signal }) })
+    return new this.#maker(this.#maker, this.#caller, { id: this.#id, run: this.#run, options: call })
   }
 
   static send(handle: Handle, handler: string, input: readonly unknown[]): Promise<unknown> {

@@ -1,8 +1,9 @@
+import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, Revision } from '../../../contract/contract.ts'
 
 /** Options of `entities.ids`. */
-export interface EntityIdsOptions extends CallOptions {
+export interface EntityIdsOptions extends CallOptions<Duration> {
   /** Yields only ids that begin with this text. */
   readonly prefix?: string
   /** The most ids to yield. Default: all. */
@@ -33,16 +34,16 @@ export interface EntityCollection {
    */
   ids(options?: EntityIdsOptions): AsyncIterable<string>
   /** Whether an entity exists: whether a handler has changed it, and nothing has deleted it since. */
-  exists(id: string, options?: CallOptions): Promise<boolean>
+  exists(id: string, options?: CallOptions<Duration>): Promise<boolean>
   /** Reads an entity without running its handlers. Resolves with undefined if the entity does not exist. */
-  inspect(id: string, options?: CallOptions): Promise<InspectedEntity | undefined>
+  inspect(id: string, options?: CallOptions<Duration>): Promise<InspectedEntity | undefined>
   /**
    * Replaces the state of an entity, even if its stored state cannot be loaded any more. Timers are kept if they can be
    * read.
    */
-  repair(id: string, state: unknown, options?: CallOptions): Promise<void>
+  repair(id: string, state: unknown, options?: CallOptions<Duration>): Promise<void>
   /**
    * Deletes an entity with its timers, even if it cannot be loaded. Resolves with false if the entity does not exist.
    */
-  delete(id: string, options?: CallOptions): Promise<boolean>
+  delete(id: string, options?: CallOptions<Duration>): Promise<boolean>
 }

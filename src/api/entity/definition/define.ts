@@ -1,11 +1,11 @@
 import {
   badArgument,
-  checkDuration,
   checkFunction,
   checkInteger,
   checkIntegerOrInfinity,
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkName, placedName } from '../../data/name.ts'
 import { checkedValues, type JsonFitting, type ValuesOption } from '../../data/values.ts'
@@ -43,14 +43,14 @@ export interface EntityOptions<State, Handlers, Queries, Event = never> {
    * changes them faster. 1 to 128 characters, as in a name.
    */
   readonly placement?: string
-  /** After how many milliseconds without a call an entity leaves the memory. Default 60,000. */
-  readonly idle?: Millis
+  /** After how long without a call an entity leaves the memory. Default `'1m'`. */
+  readonly idle?: Duration
   /** How often the handler of a timer may fail before the timer becomes a dead letter. Default 5. */
   readonly timerAttempts?: number
   /**
    * The pause before a failed timer is tried again. Default: `exponentialDelay` from one second with a jitter of 0.2.
    */
-  readonly timerRetry?: RetryPolicy
+  readonly timerRetry?: RetryPolicy<Duration>
   /**
    * Runs like a handler after the last attempt of a timer has failed, and takes effect once. Use it to note the failure
    * in the state, to undo earlier calls, or to set the timer again.
@@ -139,7 +139,7 @@ export function defineEntity<
   if (onTimerFailed !== undefined) checkFunction('onTimerFailed', onTimerFailed)
   checkIntegerOrInfinity('timerAttempts', timerAttempts, 1)
   checkInteger('version', version, 1, 2 ** 32 - 1)
-  checkDuration('idle', idle, 1)
+  const idleMs = checkedDuration('idle', idle, 1)
   checkHandlers('handlers', handlers)
   checkHandlers('queries', queries)
   const both = Object.keys(queries).find((each) => Object.hasOwn(handlers, each))
@@ -161,7 +161,7 @@ export function defineEntity<
     apply,
     timerAttempts,
     onTimerFailed,
-    idle,
+    idle: idleMs,
     ...checkedValues(options),
   }
 }

@@ -1,3 +1,4 @@
+import type { Duration } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ExpiryOptions } from '../../../contract/contract.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
@@ -68,13 +69,13 @@ export type EntityCalls<Handlers, Queries> = {
 /** One entity, as its callers see it. */
 export type EntityHandle<Handlers, Queries> = EntityCalls<Handlers, Queries> & {
   /** Returns the same calls with a `timeout` or a `signal`. */
-  with(options: CallOptions): EntityCalls<Handlers, Queries>
+  with(options: CallOptions<Duration>): EntityCalls<Handlers, Queries>
 }
 
 /** The time of a timer, and the handler that it calls. Give one of `delay`, `at` and `cron`. */
 export interface TimerOptions {
-  /** The delay of the timer in milliseconds, from the commit of this run. */
-  readonly delay?: Millis
+  /** The delay of the timer, from the commit of this run. */
+  readonly delay?: Duration
   /** The time of the timer, in milliseconds since 1970. */
   readonly at?: WallMillis
   /** A cron expression, such as `'0 3 * * *'` for 3:00 each day. The timer fires again and again. */
@@ -146,14 +147,19 @@ export interface EntitySelf<State, Event = never> {
    * Writes any key of any strong map. `ttl` and `keepTtl` work as in `map.set`. It is fastest if both definitions have
    * the same `placement`, and the key is the entity's id.
    */
-  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input, options?: ExpiryOptions): void
+  set<Value, Input>(
+    map: MapDefinition<Value, Input>,
+    key: string,
+    value: Input,
+    options?: ExpiryOptions<Duration>,
+  ): void
   /** Deletes any key of any strong map. */
   delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void
   /**
    * Sets a timer, which survives restarts and moves. The new timer replaces an earlier one of this name.
    *
    * @example
-   * self.setTimer('remind', { delay: 3_600_000 })
+   * self.setTimer('remind', { delay: '1h' })
    */
   setTimer(name: string, options: TimerOptions): void
   /** Removes a timer. Returns false if the entity has no timer of this name. */

@@ -53,7 +53,7 @@ export interface DefinedSelf<State, Event, Handlers> extends EntitySelf<State, E
    * checks the name of the handler. It also checks `input` if that handler declares the type of its `self`.
    *
    * @example
-   * self.setTimer('remind', { delay: 3_600_000 })
+   * self.setTimer('remind', { delay: '1h' })
    */
   setTimer<const Name extends string, const Handler extends string = Name, const Input extends readonly unknown[] = []>(
     name: Name,

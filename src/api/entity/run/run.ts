@@ -1,13 +1,7 @@
 /** One run of a handler: its `self`, which collects all changes until the handler returns. */
 
-import {
-  badArgument,
-  checkDuration,
-  checkTime,
-  invalidArgument,
-  refuseUnknownOptions,
-  unknownName,
-} from '../../../base/argument.ts'
+import { badArgument, checkTime, invalidArgument, refuseUnknownOptions, unknownName } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
@@ -202,7 +196,7 @@ export class EntityRun implements EntitySelf<unknown> {
     map: MapDefinition<Value, Input>,
     key: string,
     value: Input,
-    options: ExpiryOptions = NO_OPTIONS,
+    options: ExpiryOptions<Duration> = NO_OPTIONS,
   ): void {
     this.#buffer('set').set(map, key, value, options)
   }
@@ -358,8 +352,7 @@ export class EntityRun implements EntitySelf<unknown> {
       checkTime('at', at)
       return { at }
     }
-    checkDuration('delay', delay ?? 0)
-    return { delay: delay ?? 0 }
+    return { delay: checkedDuration('delay', delay ?? 0) }
   }
 
   #buffer(use: string): EffectBuffer {

@@ -9,16 +9,17 @@ import {
   checkTime,
   invalidArgument,
 } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, DeathReason, InspectedMessage } from '../../../contract/contract.ts'
-import { callOf } from '../../data/call.ts'
+import { type Checked, callOf } from '../../data/call.ts'
 import { isPromise } from '../../data/waiting.ts'
 import { decodeFailure, type FailureRecord } from '../failure-record.ts'
 import { checkHeaders } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'
-import { type RateLimit, rateOf } from '../queue.ts'
+import { type QueueRate, type RateLimit, rateOf } from '../queue.ts'
 import type { InspectedQueueMessage } from './inspected-message.ts'
 
 /** Options that select dead letters: those that match all given options. */
@@ -54,7 +55,7 @@ export interface DeadLetterProgress {
 }
 
 /** Options of calls that work through dead letters. */
-export interface DeadLetterOptions extends CallOptions, DeadLetterFilter {
+export interface DeadLetterOptions extends CallOptions<Duration>, DeadLetterFilter {
   /** The id of a dead letter: the call begins behind it. Default: with the oldest. */
   readonly after?: string
   /** The most dead letters that the call changes. Default: all. */
@@ -89,8 +90,8 @@ const MOST_CHANGED = 500
 const MOST_BYTES = 4 * 1024 * 1024
 const MOST_EXAMINED = 1000
 
-interface Sweep extends DeadLetterOptions {
-  readonly rate?: RateLimit | undefined
+interface Sweep extends Checked<DeadLetterOptions> {
+  readonly rate?: QueueRate | RateLimit | undefined
 }
 
 export interface SweepPorts {
@@ -127,10 +128,11 @@ export function sweep(ports: SweepPorts, options: Sweep): Promise<number> {
 
 async function sweepAll(ports: SweepPorts, options: Sweep, step: Step): Promise<number> {
   const { parts, queue } = ports
-  const { limit = Number.POSITIVE_INFINITY, rate, signal, after, dryRun = false, onProgress } = options
+  const { limit = Number.POSITIVE_INFINITY, signal, after, dryRun = false, onProgress } = options
+  const rate = options.rate && rateOf(options.rate)
   const { signal: _signal, ...call } = callOf(options)
   const total = onProgress === undefined ? 0 : (await parts.driver.queueAdmin.stats(queue, callOf(options))).dead
-  const most = Math.min(rate?.messages ?? MOST_CHANGED, MOST_CHANGED)
+  const most = Math.min(rate?.limit ?? MOST_CHANGED, MOST_CHANGED)
   let [examined, matched, changed, bytes] = [0, 0, 0, 0]
   let last = after
   let chosen: InspectedMessage[] = []
@@ -138,7 +140,7 @@ async function sweepAll(ports: SweepPorts, options: Sweep, step: Step): Promise<
   const tell = (): void => onProgress?.({ total: Math.max(total, examined), examined, matched, changed, last })
   const change = async (): Promise<void> => {
     if (rate !== undefined && changed > 0 && chosen.length > 0)
-      await pause(parts, (rate.per * most) / rate.messages, signal)
+      await pause(parts, (rate.per * most) / rate.limit, signal)
     // Pass no signal: aborting a change would leave its outcome unknown.
     if (chosen.length > 0) changed += await step(ports.change(chosen, call))
     chosen = []

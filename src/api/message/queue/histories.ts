@@ -12,7 +12,7 @@ import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { LISTENERS, type Listener, noticeQueueOf } from '../../../contract/convention/death-notice.ts'
 import { KnownRules } from '../../../contract/convention/known-rules.ts'
 import { outside } from '../../../contract/middleware/within.ts'
-import { type HistoryLimits, type HistoryOption, type HistoryTopics, historyTopicsOf } from '../history.ts'
+import { type HistoryOption, type HistoryRules, type HistoryTopics, historyTopicsOf } from '../history.ts'
 import type { MessageParts, QueueHistories } from '../parts.ts'
 import type { TopicDefinition } from '../topic.ts'
 import type { HandlerContext, Worker } from '../worker/handler.ts'
@@ -20,7 +20,7 @@ import type { HandlerRun } from '../worker/handler-run.ts'
 import { type DeadLetter, engineOf, NoticeWorker } from '../worker/notice-worker.ts'
 import { KEPT_BYTES, recorded, recordingAll, type StoredEntry } from './recorded-delivery.ts'
 
-type Limits = Required<HistoryLimits> | false
+type Limits = HistoryRules | false
 
 /** The latest answer of the catalogue about a queue, or the option that this program has stored there. */
 interface Known {

@@ -10,7 +10,7 @@ import {
 } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Position, ReadRecord } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, callOf, checkCall, checkSignal } from '../../data/call.ts'
+import { CALL_OPTIONS, type Checked, callOf, checkedCall, checkSignal } from '../../data/call.ts'
 import { isPromise } from '../../data/waiting.ts'
 import type { FinishedMessage, HistoryOptions, HistoryTopics, QueueEvent, QueueEventOptions } from '../history.ts'
 import { checkHeaders } from '../outgoing.ts'
@@ -39,8 +39,8 @@ const UNKNOWN = {
   error: undefined,
 }
 
-export function readHistory(parts: MessageParts, find: Find, options: HistoryOptions): AsyncIterable<FinishedMessage> {
-  checkCall('queue.history', options, HISTORY_OPTIONS)
+export function readHistory(parts: MessageParts, find: Find, given: HistoryOptions): AsyncIterable<FinishedMessage> {
+  const options = checkedCall('queue.history', given, HISTORY_OPTIONS)
   const { state, headers, filter, limit = Number.POSITIVE_INFINITY, after } = options
   for (const name of TEXTS) {
     if (options[name] !== undefined && typeof options[name] !== 'string')
@@ -70,7 +70,7 @@ async function* newestFirst(
   { driver, codec, clock }: MessageParts,
   { finished }: HistoryTopics,
   before: bigint | undefined,
-  options: HistoryOptions,
+  options: Checked<HistoryOptions>,
 ): AsyncGenerator<FinishedMessage> {
   const call = callOf(options)
   const [{ first, end, records } = EMPTY] = await driver.topicAdmin.partitions(finished, call)

@@ -3,7 +3,6 @@
 import {
   badArgument,
   checkChoice,
-  checkDurationOrInfinity,
   checkFunction,
   checkInteger,
   checkIntegerOrInfinity,
@@ -13,6 +12,7 @@ import {
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
 import { REQUEST_HEADER, withoutOrigin } from '../../../base/binary/headers.ts'
+import { checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
@@ -38,7 +38,16 @@ import type {
 import { SENT_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import { cannotFind } from '../../../contract/errors.ts'
 import { outside, refuseWithin } from '../../../contract/middleware/within.ts'
-import { CALL_OPTIONS, callOf, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
+import {
+  CALL_OPTIONS,
+  type Checked,
+  callOf,
+  checkedCall,
+  checkFence,
+  checkSignal,
+  fencedCallOf,
+  NO_OPTIONS,
+} from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { validate } from '../../data/schema.ts'
@@ -49,7 +58,7 @@ import { ChildList, checkFlowName, checkIfDead, type FlowChildren, type FlowOpti
 import type { FinishedMessage, HistoryOptions, QueueEvent, QueueEventOptions } from '../history.ts'
 import { checkDeduplicated, checkDueInTime, outgoingMessage, SEND_OPTIONS } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'
-import type { QueueDefinition, RateLimit, SendOptions } from '../queue.ts'
+import type { QueueDefinition, SendOptions } from '../queue.ts'
 import { decideFor } from '../retry.ts'
 import { sendAll, type Words } from '../send-all.ts'
 import { failed } from '../settlement.ts'
@@ -122,9 +131,9 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     return forWriter(this.#send(value, options), options?.signal, this.#parts)
   }
 
-  #send(value: Input, options: SendOptions): Promise<Sent> {
+  #send(value: Input, given: SendOptions): Promise<Sent> {
     try {
-      checkCall('queue.send', options, SEND_OPTIONS)
+      const options = checkedCall('queue.send', given, SEND_OPTIONS)
       checkFence(options.fence)
       checkDueInTime(options, this.#parts.clock)
       if (this.#definition.history !== undefined) this.#parts.histories().use(this.#definition)
@@ -146,9 +155,9 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   async sendFlow(
     value: Input,
     children: (children: FlowChildren) => void,
-    options: FlowOptions = NO_OPTIONS,
+    given: FlowOptions = NO_OPTIONS,
   ): Promise<Sent> {
-    checkCall('queue.sendFlow', options, FLOW_OPTIONS)
+    const options = checkedCall('queue.sendFlow', given, FLOW_OPTIONS)
     const { codec, driver, random } = this.#parts
     const { name = `${random.next()}${random.next()}`.replaceAll('0.', ''), ...sending } = options
     checkFlowName(name)
@@ -175,8 +184,8 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     )
   }
 
-  async request(value: Input, options: SendOptions = NO_OPTIONS): Promise<Result> {
-    checkCall('queue.request', options, SEND_OPTIONS)
+  async request(value: Input, given: SendOptions = NO_OPTIONS): Promise<Result> {
+    const options = checkedCall('queue.request', given, SEND_OPTIONS)
     const { clock, driver } = this.#parts
     refuseWithin(driver, '`queue.request`, whose result would need the commit,')
     const { flows } = driver
@@ -200,17 +209,17 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     }
   }
 
-  async result(id: MessageName, options: CallOptions = NO_OPTIONS): Promise<Result | undefined> {
-    checkCall('queue.result', options, CALL_OPTIONS)
+  async result(id: MessageName, given: CallOptions<Duration> = NO_OPTIONS): Promise<Result | undefined> {
+    const options = checkedCall('queue.result', given, CALL_OPTIONS)
     const known = await this.#idOf(id, options)
     if (known === undefined) return undefined
     const result = await this.#result(this.#parts.driver.flows, known, options)
     return result === undefined ? undefined : this.#valid(known, result)
   }
 
-  async sendAll(values: Iterable<Input>, options: SendOptions = NO_OPTIONS): Promise<readonly Sent[]> {
+  async sendAll(values: Iterable<Input>, given: SendOptions = NO_OPTIONS): Promise<readonly Sent[]> {
     checkIterable('values', values)
-    checkCall('queue.sendAll', options, SEND_OPTIONS)
+    const options = checkedCall('queue.sendAll', given, SEND_OPTIONS)
     checkFence(options.fence)
     const { queues } = this.#parts.driver
     const call = fencedCallOf(options)
@@ -270,7 +279,8 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     checkSignal(signal)
     checkSignal(draining)
     checkBound('consumer', consumer)
-    if (attemptTimeout !== undefined) checkDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+    const attemptMs =
+      attemptTimeout === undefined ? undefined : checkedDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
     checkInteger('prefetch', prefetch, 1)
     const reader = new MessageReader(this.#definition, this.#parts)
     const signals = { ...(signal === undefined ? {} : { signal }), ...(draining === undefined ? {} : { draining }) }
@@ -282,19 +292,19 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
       mapStream(
         () => new RetryingConsumer(this.#parts, this.name, start, DENIAL_MS),
         (delivered) =>
-          unsettled.isFull ? giveBack(delivered) : this.#received(delivered, { reader, unsettled }, attemptTimeout),
+          unsettled.isFull ? giveBack(delivered) : this.#received(delivered, { reader, unsettled }, attemptMs),
         orderlyEnd(this.#parts.ending),
       )
     return { [Symbol.asyncIterator]: () => loop(new Unsettled(prefetch))[Symbol.asyncIterator]() }
   }
 
-  async stats(options: CallOptions = NO_OPTIONS): Promise<QueueStats> {
-    checkCall('queue.stats', options, CALL_OPTIONS)
+  async stats(given: CallOptions<Duration> = NO_OPTIONS): Promise<QueueStats> {
+    const options = checkedCall('queue.stats', given, CALL_OPTIONS)
     return this.#parts.driver.queueAdmin.stats(this.name, options)
   }
 
-  peek(options: PeekOptions = NO_OPTIONS): AsyncIterable<InspectedQueueMessage> {
-    checkCall('queue.peek', options, PEEK_OPTIONS)
+  peek(given: PeekOptions = NO_OPTIONS): AsyncIterable<InspectedQueueMessage> {
+    const options = checkedCall('queue.peek', given, PEEK_OPTIONS)
     const { state = 'waiting', limit = Number.POSITIVE_INFINITY, after, ...call } = options
     checkIntegerOrInfinity('limit', limit, 0)
     checkChoice('state', state, STATES)
@@ -315,22 +325,29 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     )
   }
 
-  async inspect(id: MessageName, options: CallOptions = NO_OPTIONS): Promise<InspectedQueueMessage | undefined> {
-    checkCall('queue.inspect', options, CALL_OPTIONS)
+  async inspect(
+    id: MessageName,
+    given: CallOptions<Duration> = NO_OPTIONS,
+  ): Promise<InspectedQueueMessage | undefined> {
+    const options = checkedCall('queue.inspect', given, CALL_OPTIONS)
     const known = await this.#idOf(id, options)
     const found = known === undefined ? undefined : await this.#parts.driver.messages.inspect(this.name, known, options)
     return found === undefined ? undefined : this.#inspected(found)
   }
 
-  async move(id: MessageName, to: { readonly at: WallMillis }, options: CallOptions = NO_OPTIONS): Promise<boolean> {
-    checkCall('queue.move', options, CALL_OPTIONS)
+  async move(
+    id: MessageName,
+    to: { readonly at: WallMillis },
+    given: CallOptions<Duration> = NO_OPTIONS,
+  ): Promise<boolean> {
+    const options = checkedCall('queue.move', given, CALL_OPTIONS)
     checkTime('at', to?.at)
     const { messages } = this.#parts.driver
     return this.#onMessage(id, options, (known) => messages.move(this.name, known, { dueAt: to.at }, options))
   }
 
-  async remove(id: MessageName, options: CallOptions = NO_OPTIONS): Promise<boolean> {
-    checkCall('queue.remove', options, CALL_OPTIONS)
+  async remove(id: MessageName, given: CallOptions<Duration> = NO_OPTIONS): Promise<boolean> {
+    const options = checkedCall('queue.remove', given, CALL_OPTIONS)
     const { messages } = this.#parts.driver
     return this.#onMessage(id, options, (known) => messages.remove(this.name, known, options))
   }
@@ -362,18 +379,18 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     }
   }
 
-  async pause(options: CallOptions = NO_OPTIONS): Promise<void> {
-    checkCall('queue.pause', options, CALL_OPTIONS)
+  async pause(given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
+    const options = checkedCall('queue.pause', given, CALL_OPTIONS)
     return this.#parts.driver.queueAdmin.pause(this.name, true, options)
   }
 
-  async resume(options: CallOptions = NO_OPTIONS): Promise<void> {
-    checkCall('queue.resume', options, CALL_OPTIONS)
+  async resume(given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
+    const options = checkedCall('queue.resume', given, CALL_OPTIONS)
     return this.#parts.driver.queueAdmin.pause(this.name, false, options)
   }
 
-  async purge(what: 'waiting' | 'dead' | 'all' = 'waiting', options: DeadLetterOptions = NO_OPTIONS): Promise<number> {
-    checkCall('queue.purge', options, PURGE_OPTIONS)
+  async purge(what: 'waiting' | 'dead' | 'all' = 'waiting', given: DeadLetterOptions = NO_OPTIONS): Promise<number> {
+    const options = checkedCall('queue.purge', given, PURGE_OPTIONS)
     checkChoice('what', what, ['waiting', 'dead', 'all'])
     checkDeadLetterOptions(options)
     const selecting = DEAD_LETTER_OPTIONS.find((name) => Reflect.get(options, name) !== undefined)
@@ -382,8 +399,8 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     return this.#forget(options)
   }
 
-  async delete(options: CallOptions = NO_OPTIONS): Promise<number> {
-    checkCall('queue.delete', options, CALL_OPTIONS)
+  async delete(given: CallOptions<Duration> = NO_OPTIONS): Promise<number> {
+    const options = checkedCall('queue.delete', given, CALL_OPTIONS)
     return inSteps(async (step) => {
       const count = await step(this.#parts.driver.queueAdmin.delete(this.name, options))
       await this.#parts.histories().delete(this.name, options)
@@ -391,12 +408,14 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     })
   }
 
-  deadLetters(options: CallOptions & { readonly limit?: number } = NO_OPTIONS): AsyncIterable<InspectedQueueMessage> {
+  deadLetters(
+    options: CallOptions<Duration> & { readonly limit?: number } = NO_OPTIONS,
+  ): AsyncIterable<InspectedQueueMessage> {
     return this.peek({ ...options, state: 'dead' })
   }
 
-  async redrive(options: RedriveOptions = NO_OPTIONS): Promise<number> {
-    checkCall('queue.redrive', options, REDRIVE_OPTIONS)
+  async redrive(given: RedriveOptions = NO_OPTIONS): Promise<number> {
+    const options = checkedCall('queue.redrive', given, REDRIVE_OPTIONS)
     checkDeadLetterOptions(options)
     const { ids, to, ...selection } = options
     if (ids !== undefined) return this.#redriveIds(ids, options)
@@ -414,7 +433,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     return this.#forget(selection, { name: to.name, rules: to.rules })
   }
 
-  async #redriveIds(ids: readonly string[], options: RedriveOptions): Promise<number> {
+  async #redriveIds(ids: readonly string[], options: Checked<RedriveOptions>): Promise<number> {
     checkIterable('ids', ids)
     const other = SELECTING.find((name) => Reflect.get(options, name) !== undefined)
     if (other !== undefined) throw invalidArgument(`\`ids\` and \`${other}\` exclude each other: leave one of them out`)
@@ -423,7 +442,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     return this.#parts.driver.messages.redrive(this.name, { ids: all }, callOf(options))
   }
 
-  async #forget(options: DeadLetterOptions, to?: NamedQueue): Promise<number> {
+  async #forget(options: Checked<DeadLetterOptions>, to?: NamedQueue): Promise<number> {
     const { messages, name } = this.#parts.driver
     if (messages.forget === undefined)
       throw new TroupeError(
@@ -438,7 +457,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     })
   }
 
-  #sweep(options: DeadLetterOptions & { readonly rate?: RateLimit }, change: SweepPorts['change']): Promise<number> {
+  #sweep(options: Checked<RedriveOptions>, change: SweepPorts['change']): Promise<number> {
     const inspected: SweepPorts['inspected'] = (message) => this.#inspected(message)
     return sweep({ parts: this.#parts, queue: this.name, inspected, change }, options)
   }

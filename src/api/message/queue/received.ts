@@ -1,14 +1,15 @@
 /** A message that the application settles itself, with the time limit of its attempt. */
 
-import { checkDuration, checkFunction } from '../../../base/argument.ts'
+import { checkFunction } from '../../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { forCaller } from '../../../call/caller-stack.ts'
 import { publicCall } from '../../../call/public-call.ts'
 import type { CallOptions, Delivery } from '../../../contract/contract.ts'
 import { committing } from '../../data/cache/followed-driver.ts'
-import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkedCall, NO_OPTIONS } from '../../data/call.ts'
 import { afterwards, isPromise } from '../../data/waiting.ts'
 import { EffectBuffer } from '../effects.ts'
 import { encodeFailure } from '../failure-record.ts'
@@ -59,17 +60,15 @@ export function receivedMessage<Value>(
     deliveries.delete(delivered)
     return forCaller(attempt === undefined ? act() : attempt.settle(act), signal)
   }
-  const checked = (name: string, options: CallOptions): CallOptions => {
-    checkCall(`message.${name}`, options, CALL_OPTIONS)
-    return options
-  }
+  const checked = (name: string, options: CallOptions<Duration>): CallOptions =>
+    checkedCall(`message.${name}`, options, CALL_OPTIONS)
   return {
     ...message,
     get signal() {
       return attempt?.signal ?? delivered.lost
     },
-    acknowledge: async (options: AcknowledgeOptions = NO_OPTIONS) => {
-      checkCall('message.acknowledge', options, ACKNOWLEDGE_OPTIONS)
+    acknowledge: async (given: AcknowledgeOptions = NO_OPTIONS) => {
+      const options = checkedCall('message.acknowledge', given, ACKNOWLEDGE_OPTIONS)
       const effects =
         options.effects === undefined ? undefined : publicCall(collect, 'application')(options.effects, parts)
       if (effects?.isEmpty === false)
@@ -78,27 +77,27 @@ export function receivedMessage<Value>(
         acknowledge(message, delivered, parts, 'effects' in options ? callOf(options) : options),
       )
     },
-    retry: async (error: unknown, options: CallOptions & { readonly delay?: Millis } = NO_OPTIONS) => {
-      checkCall('message.retry', options, RETRY_OPTIONS)
-      if (options.delay !== undefined) checkDuration('delay', options.delay)
+    retry: async (error: unknown, given: CallOptions<Duration> & { readonly delay?: Duration } = NO_OPTIONS) => {
+      const options = checkedCall('message.retry', given, RETRY_OPTIONS)
+      const delay = options.delay === undefined ? undefined : checkedDuration('delay', options.delay)
       return settle(options, async () => {
-        const decision = options.delay ?? (await decideFor(delivered, parts.definition.retry, error, parts))
+        const decision = delay ?? (await decideFor(delivered, parts.definition.retry, error, parts))
         return failed(delivered, decision, error)(callOf(options))
       })
     },
-    reject: async (error: unknown, options = NO_OPTIONS) => {
-      checked('reject', options)
+    reject: async (error: unknown, given = NO_OPTIONS) => {
+      const options = checked('reject', given)
       return settle(options, () => delivered.reject('rejected', encodeFailure(error), options))
     },
-    release: async (options = NO_OPTIONS) => {
-      checked('release', options)
+    release: async (given = NO_OPTIONS) => {
+      const options = checked('release', given)
       return settle(options, () => delivered.release(options))
     },
-    extend: async (lease: Millis, options = NO_OPTIONS) => {
-      checkDuration('lease', lease, 1)
-      return forCaller(delivered.extend(lease, checked('extend', options)), options.signal)
+    extend: async (lease: Duration, options = NO_OPTIONS) => {
+      const leaseMs = checkedDuration('lease', lease, 1)
+      return forCaller(delivered.extend(leaseMs, checked('extend', options)), options.signal)
     },
-    progress: publicCall(async (value: unknown, options: CallOptions = NO_OPTIONS) =>
+    progress: publicCall(async (value: unknown, options: CallOptions<Duration> = NO_OPTIONS) =>
       progress(
         delivered,
         codec.for(parts.definition).encode(value, PROGRESS_LIMIT_BYTES),

@@ -1,10 +1,11 @@
 /** Declares the handle of a queue, with the options and results of its calls. */
 
-import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { Duration } from '../../../base/duration.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, QueueStats, Sent } from '../../../contract/contract.ts'
 import type { FlowChildren, FlowOptions } from '../flow.ts'
 import type { FinishedMessage, HistoryOptions, QueueEvent, QueueEventOptions } from '../history.ts'
-import type { QueueDefinition, QueueMessage, RateLimit, SendOptions } from '../queue.ts'
+import type { QueueDefinition, QueueMessage, QueueRate, RateLimit, SendOptions } from '../queue.ts'
 import type { BatchHandler, BatchWorkOptions, Handler, HandlerContext, Worker, WorkOptions } from '../worker/handler.ts'
 import type { DeadLetterHandler, DeadLetterWorkOptions } from '../worker/notice-worker.ts'
 import type { DeadLetterOptions } from './dead-letters.ts'
@@ -23,22 +24,21 @@ export interface ReceivedMessage<Value> extends QueueMessage<Value> {
   /** Settles the message as handled. */
   acknowledge(options?: AcknowledgeOptions): Promise<void>
   /**
-   * Settles the message as failed. The next attempt follows after `delay` milliseconds, by default as the queue's retry
-   * policy says.
+   * Settles the message as failed. The next attempt follows after `delay`, by default as the queue's retry policy says.
    */
-  retry(error: unknown, options?: CallOptions & { readonly delay?: Millis }): Promise<void>
+  retry(error: unknown, options?: CallOptions<Duration> & { readonly delay?: Duration }): Promise<void>
   /** Turns the message into a dead letter. */
-  reject(error: unknown, options?: CallOptions): Promise<void>
+  reject(error: unknown, options?: CallOptions<Duration>): Promise<void>
   /** Gives the message back to the queue. The attempt does not count. */
-  release(options?: CallOptions): Promise<void>
-  /** Sets the end of the lease to this many milliseconds from now. */
-  extend(lease: Millis, options?: CallOptions): Promise<void>
+  release(options?: CallOptions<Duration>): Promise<void>
+  /** Sets the end of the lease to this long from now. */
+  extend(lease: Duration, options?: CallOptions<Duration>): Promise<void>
   /** Stores a value with the message, up to 64 KiB. `inspect` shows the latest one. */
-  progress(value: unknown, options?: CallOptions): Promise<void>
+  progress(value: unknown, options?: CallOptions<Duration>): Promise<void>
 }
 
 /** Options of `message.acknowledge`. */
-export interface AcknowledgeOptions extends CallOptions {
+export interface AcknowledgeOptions extends CallOptions<Duration> {
   /**
    * Adds a result, messages, records and changes of maps, which take effect together with the acknowledgement, or not
    * at all. The function must not be asynchronous. After `CONFLICT` or `FULL` you still have the message.
@@ -55,16 +55,16 @@ export interface ReceiveOptions {
   /** The name of the receiver in `stats`. Default: that of the program, such as `billing@n1`. */
   readonly consumer?: string
   /**
-   * How long each message may stay unsettled, in milliseconds, or Infinity. Then its attempt has failed, and its
-   * `signal` aborts. Default: the `attemptTimeout` of the queue.
+   * How long each message may stay unsettled, or Infinity. Then its attempt has failed, and its `signal` aborts.
+   * Default: the `attemptTimeout` of the queue.
    */
-  readonly attemptTimeout?: Millis
+  readonly attemptTimeout?: Duration
   /** Aborts when no further messages should come. Those that have come can still be settled while the loop goes on. */
   readonly draining?: AbortSignal
 }
 
 /** Options of `queue.peek`. */
-export interface PeekOptions extends CallOptions {
+export interface PeekOptions extends CallOptions<Duration> {
   /** The state of the messages to show; `'leased'` are those that workers have. Default `'waiting'`. */
   readonly state?: 'waiting' | 'delayed' | 'leased' | 'dead'
   /** The most messages to show. Default: all. */
@@ -86,10 +86,10 @@ export interface RedriveOptions extends DeadLetterOptions {
    */
   readonly to?: Pick<QueueDefinition<unknown>, 'kind' | 'name' | 'rules'>
   /**
-   * The rate at which dead letters are sent back: at most `messages` at a time, with a pause of `per` milliseconds in
+   * The rate at which dead letters are sent back: at most `limit` at a time, with a pause of `per` in
    * between. A message that dies again meanwhile stays dead.
    */
-  readonly rate?: RateLimit
+  readonly rate?: QueueRate | RateLimit
 }
 
 /**
@@ -111,7 +111,7 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    * without one, each piece of a large message may take 10,000 ms.
    *
    * @example
-   * await queue.send({ to: 'ann@example.org' }, { key: 'tenant-7', delay: 30_000, deduplicate: 'welcome-ann' })
+   * await queue.send({ to: 'ann@example.org' }, { key: 'tenant-7', delay: '30s', deduplicate: 'welcome-ann' })
    */
   send(value: Input, options?: SendOptions): Promise<Sent>
   /**
@@ -140,7 +140,7 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    * The result has the type that the queue's definition names: `defineQueue<Order, number>('totals')`.
    *
    * @example
-   * const total = await queue.request({ order: 7 }, { timeout: 5_000 })
+   * const total = await queue.request({ order: 7 }, { timeout: '5s' })
    */
   request(value: Input, options?: SendOptions): Promise<Result>
   /**
@@ -149,7 +149,7 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    * letter, with `NOT_FOUND` when it is removed (and for an hour afterwards), and with `TIMEOUT` when it is not done in
    * time.
    */
-  result(id: MessageName, options?: CallOptions): Promise<Result | undefined>
+  result(id: MessageName, options?: CallOptions<Duration>): Promise<Result | undefined>
   /**
    * Runs a handler for each message, and as many at once as `concurrency` says. The message is done when the handler
    * returns. If the handler throws, the attempt has failed, and the queue's retry policy decides when the next one
@@ -161,10 +161,10 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
   work(handler: Handler<Value, HandlerContext<Result>>, options?: WorkOptions<Value>): Worker
   /**
    * Runs a handler for batches of messages. The handler is called when `size` messages are there, or when the first one
-   * has waited for `linger` milliseconds. Each message succeeds or fails by itself.
+   * has waited for `linger`. Each message succeeds or fails by itself.
    *
    * @example
-   * queue.workBatches(async (messages) => index(messages.map(({ value }) => value)), { size: 100, linger: 50 })
+   * queue.workBatches(async (messages) => index(messages.map(({ value }) => value)), { size: 100, linger: '50ms' })
    */
   workBatches(handler: BatchHandler<Value, HandlerContext<Result>>, options: BatchWorkOptions<Value>): Worker
   /**
@@ -202,20 +202,20 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    */
   events(options?: QueueEventOptions): AsyncIterable<QueueEvent>
   /** Counts waiting, delayed, leased and dead messages, and lists the workers. */
-  stats(options?: CallOptions): Promise<QueueStats>
+  stats(options?: CallOptions<Duration>): Promise<QueueStats>
   /** Yields the messages of the queue in their order, and changes nothing. */
   peek(options?: PeekOptions): AsyncIterable<InspectedQueueMessage>
   /**
    * Shows a message with its attempts, errors, progress and result. Resolves with undefined if the message is not
    * known.
    */
-  inspect(id: MessageName, options?: CallOptions): Promise<InspectedQueueMessage | undefined>
+  inspect(id: MessageName, options?: CallOptions<Duration>): Promise<InspectedQueueMessage | undefined>
   /**
    * Changes the time at which a message is delivered. A worker that has the message loses it. Resolves with false if
    * the message does not exist, or is a flow that waits for its children. A time after the end of the message's
    * `ttl` is refused with `INVALID_ARGUMENT`.
    */
-  move(id: MessageName, to: { readonly at: WallMillis }, options?: CallOptions): Promise<boolean>
+  move(id: MessageName, to: { readonly at: WallMillis }, options?: CallOptions<Duration>): Promise<boolean>
   /**
    * Removes a message, whatever its state. If a handler works on it, the handler's `signal` aborts. Resolves with false
    * if the message does not exist.
@@ -223,11 +223,11 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    * @example
    * await queue.remove({ deduplicate: 'welcome-ann' })
    */
-  remove(id: MessageName, options?: CallOptions): Promise<boolean>
+  remove(id: MessageName, options?: CallOptions<Duration>): Promise<boolean>
   /** Stops the deliveries of the queue until `resume`. Sending still works. */
-  pause(options?: CallOptions): Promise<void>
+  pause(options?: CallOptions<Duration>): Promise<void>
   /** Starts the deliveries of the queue again after `pause`. */
-  resume(options?: CallOptions): Promise<void>
+  resume(options?: CallOptions<Duration>): Promise<void>
   /**
    * Removes messages, and resolves with the number of removed messages. `'waiting'` (the default) removes all messages
    * that are not dead, including those that workers have. `'dead'` removes the dead letters, of which the options can
@@ -242,18 +242,18 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    * Fails with `CONFLICT` while the queue has workers, receivers or schedules: end them first. The next use of the name
    * creates a new queue.
    */
-  delete(options?: CallOptions): Promise<number>
+  delete(options?: CallOptions<Duration>): Promise<number>
   /**
    * Yields all dead letters, each with its reason and its first and last error. The same as `peek` with `state:
    * 'dead'`.
    */
-  deadLetters(options?: CallOptions & { readonly limit?: number }): AsyncIterable<InspectedQueueMessage>
+  deadLetters(options?: CallOptions<Duration> & { readonly limit?: number }): AsyncIterable<InspectedQueueMessage>
   /**
    * Sends dead letters back to the queue, oldest first and with 0 attempts, or moves them to another queue. Resolves
    * with their number.
    *
    * @example
-   * await queue.redrive({ reason: 'attempts', rate: { messages: 100, per: 1_000 } })
+   * await queue.redrive({ reason: 'attempts', rate: { limit: 100, per: '1s' } })
    */
   redrive(options?: RedriveOptions): Promise<number>
 }

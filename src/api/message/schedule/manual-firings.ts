@@ -1,12 +1,13 @@
 /** Sends the messages of a schedule by hand: one now, or those of times that have passed. */
 
 import { checkTime, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { inSteps } from '../../../call/steps.ts'
 import type { CallOptions, OutgoingMessage, ScheduleStatus, Sent } from '../../../contract/contract.ts'
 import { dueTimeOf, firingOf } from '../../../contract/convention/schedule.ts'
-import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
 import type { MessageParts } from '../parts.ts'
 import { timesOf } from './firing-times.ts'
 import { checkNames } from './schedule.ts'
@@ -28,8 +29,12 @@ const RANGE_OPTIONS: ReadonlySet<string> = new Set(['from', 'until'])
 const MOST_TIMES = 1000
 const MICROSECOND = 0.001
 
-export async function trigger(parts: MessageParts, named: Named, options: CallOptions): Promise<Sent | undefined> {
-  checkCall('troupe.schedules.trigger', options, CALL_OPTIONS)
+export async function trigger(
+  parts: MessageParts,
+  named: Named,
+  given: CallOptions<Duration>,
+): Promise<Sent | undefined> {
+  const options = checkedCall('troupe.schedules.trigger', given, CALL_OPTIONS)
   const schedule = await find(parts, named, options)
   if (schedule === undefined) return undefined
   // A microsecond tells this firing from a due one, and from other triggers of the same millisecond.
@@ -43,9 +48,9 @@ export async function backfill(
   parts: MessageParts,
   named: Named,
   range: BackfillRange,
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<readonly WallMillis[] | undefined> {
-  checkCall('troupe.schedules.backfill', options, CALL_OPTIONS)
+  const options = checkedCall('troupe.schedules.backfill', given, CALL_OPTIONS)
   refuseUnknownOptions('the range of a backfill', range, RANGE_OPTIONS)
   const now = parts.clock.wallTime()
   const { from, until = now } = range

@@ -2,9 +2,10 @@
 
 import { checkInteger, checkTime, refuseUnknownOptions } from '../../../base/argument.ts'
 import { CronTimes } from '../../../base/calendar/cron.ts'
+import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ScheduleStatus } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
 import type { MessageParts } from '../parts.ts'
 import { timesOf } from './firing-times.ts'
 import { checkNames, ruleOf, type ScheduleTime } from './schedule.ts'
@@ -38,9 +39,9 @@ export function firingsOf(time: ScheduleTime, options: NextFiringsOptions, now: 
 export async function readNextFirings(
   { driver }: MessageParts,
   { queue, id }: { readonly queue: { readonly name: string }; readonly id: string },
-  options: CallOptions & Pick<NextFiringsOptions, 'count'>,
+  given: CallOptions<Duration> & Pick<NextFiringsOptions, 'count'>,
 ): Promise<readonly WallMillis[] | undefined> {
-  checkCall('troupe.schedules.nextFirings', options, CALL)
+  const options = checkedCall('troupe.schedules.nextFirings', given, CALL)
   checkNames(queue, id)
   const { count: _count, ...call } = options
   const count = countOf(options)

@@ -1,17 +1,11 @@
 /** Sets, pauses, lists and deletes schedules. */
 
-import {
-  badArgument,
-  checkChoice,
-  checkDuration,
-  checkTime,
-  invalidArgument,
-  refuseUnknownOptions,
-} from '../../../base/argument.ts'
+import { badArgument, checkChoice, checkTime, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import { calendarText } from '../../../base/calendar/calendar.ts'
+import { checkedDuration, type Duration, millisOf } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ScheduleRule, ScheduleStatus } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
+import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { whenValid } from '../../data/schema.ts'
 import { afterwards } from '../../data/waiting.ts'
@@ -62,16 +56,13 @@ export type ScheduleTime =
    * `'Europe/Berlin'`. Default `'UTC'`.
    */
   | { readonly cron: string; readonly timeZone?: string }
-  /**
-   * The schedule fires repeatedly, at this interval in milliseconds and without drift; first at `from`, or one interval
-   * from now.
-   */
-  | { readonly every: Millis; readonly from?: WallMillis }
+  /** The schedule fires repeatedly, at this interval and without drift; first at `from`, or one interval from now. */
+  | { readonly every: Duration; readonly from?: WallMillis }
   /** The schedule fires once, at this time in milliseconds since 1970. A new schedule must not be in the past. */
   | { readonly at: WallMillis }
 
 /** Options of a schedule. */
-export interface ScheduleOptions<Input> extends CallOptions {
+export interface ScheduleOptions<Input> extends CallOptions<Duration> {
   /** The value of each message that the schedule sends. */
   readonly value: Input
   /** Strings that travel with each message. */
@@ -121,8 +112,8 @@ export async function setSchedule<Value, Input>(
   { id, time }: { readonly id: string; readonly time: ScheduleTime },
   options: ScheduleOptions<Input>,
 ): Promise<void> {
-  checkCall('troupe.schedule', options, OPTIONS)
-  const { value, headers: given, missed = 'skip', overlap = 'queue', until, ...call } = options
+  const checked = checkedCall('troupe.schedule', options, OPTIONS)
+  const { value, headers: given, missed = 'skip', overlap = 'queue', until, ...call } = checked
   checkId(id)
   const headers = ownHeaders(given)
   checkChoice('missed', missed, MISSED)
@@ -148,9 +139,9 @@ export async function removeSchedule(
   { driver }: MessageParts,
   queue: { readonly name: string },
   id: string,
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<boolean> {
-  checkCall('troupe.schedules.remove', options, CALL_OPTIONS)
+  const options = checkedCall('troupe.schedules.remove', given, CALL_OPTIONS)
   checkNames(queue, id)
   return driver.schedules.unschedule(queue.name, id, options)
 }
@@ -159,19 +150,19 @@ export async function pauseSchedule(
   { driver }: MessageParts,
   { queue, id }: { readonly queue: { readonly name: string }; readonly id: string },
   isPaused: boolean,
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<boolean> {
   const call = isPaused ? 'troupe.schedules.pause' : 'troupe.schedules.resume'
-  checkCall(call, options, CALL_OPTIONS)
+  const options = checkedCall(call, given, CALL_OPTIONS)
   checkNames(queue, id)
   return driver.schedules.pauseSchedule({ queue: queue.name, id }, isPaused, options)
 }
 
 export async function listSchedules(
   { driver, codec }: MessageParts,
-  options: CallOptions,
+  given: CallOptions<Duration>,
 ): Promise<readonly ScheduleState[]> {
-  checkCall('troupe.schedules.list', options, CALL_OPTIONS)
+  const options = checkedCall('troupe.schedules.list', given, CALL_OPTIONS)
   const found = await driver.schedules.schedules(options)
   const all = found.map(({ payload, skippedCount = 0, ...state }) => {
     return { ...state, skippedCount, value: codec.decode(payload) }
@@ -203,18 +194,16 @@ export function ruleOf(time: ScheduleTime): ScheduleRule['rule'] {
     return { cron, timeZone: checkedZone(timeZone) }
   }
   if ('every' in time) {
-    checkDuration('every', time.every, 1)
-    if (time.every > LONGEST_INTERVAL_MS)
-      throw badArgument('every', `a number of milliseconds of at most ${LONGEST_INTERVAL_MS} (31 years)`, time.every)
+    const every = checkedDuration('every', time.every, 1, LONGEST_INTERVAL_MS)
     if (time.from !== undefined) checkTime('from', time.from)
-    return time
+    return { ...time, every }
   }
   checkTime('at', time.at)
   return time
 }
 
 function isCalendar(time: ScheduleTime): time is CalendarTime {
-  return 'every' in time && typeof time.every === 'string'
+  return 'every' in time && typeof time.every === 'string' && Number.isNaN(millisOf(time.every))
 }
 
 /** Turns a calendar into the text in which a driver gets it. */

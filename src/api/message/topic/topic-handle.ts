@@ -10,7 +10,10 @@ import {
   invalidArgument,
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { renamed } from '../../../base/former-names.ts'
+import type { Millis } from '../../../base/time.ts'
 import type { Encoder } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCall, publicCalls } from '../../../call/public-call.ts'
@@ -25,7 +28,7 @@ import type {
   Published,
   RecordBatch,
 } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, checkedCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { unreadable } from '../../data/schema.ts'
 import { orderlyEnd } from '../../data/stream.ts'
@@ -62,7 +65,7 @@ const SUBSCRIBE_OPTIONS: ReadonlySet<string> = new Set([
   'from',
   'batch',
   'autoCommit',
-  'expires',
+  'retention',
   'onInvalid',
   'onSkipped',
 ])
@@ -93,9 +96,9 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     return forWriter(this.#publish(value, options), options?.signal, this.#parts)
   }
 
-  #publish(value: Input, options: PublishOptions): Promise<Published> {
+  #publish(value: Input, given: PublishOptions): Promise<Published> {
     try {
-      checkCall('topic.publish', options, PUBLISH_OPTIONS)
+      const options = checkedCall('topic.publish', given, PUBLISH_OPTIONS)
       checkFence(options.fence)
       const call = fencedCallOf(options)
       const { topics } = this.#parts.driver
@@ -118,9 +121,9 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     }
   }
 
-  async publishAll(values: Iterable<Input>, options: PublishOptions = NO_OPTIONS): Promise<readonly Published[]> {
+  async publishAll(values: Iterable<Input>, given: PublishOptions = NO_OPTIONS): Promise<readonly Published[]> {
     checkIterable('values', values)
-    checkCall('topic.publishAll', options, PUBLISH_OPTIONS)
+    const options = checkedCall('topic.publishAll', given, PUBLISH_OPTIONS)
     checkFence(options.fence)
     const { topics } = this.#parts.driver
     const call = fencedCallOf(options)
@@ -137,16 +140,17 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     })
   }
 
-  subscribe(options: TopicSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<Value>> {
+  subscribe(given: TopicSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<Value>> {
+    const options = renamed(given, { expires: 'retention' })
     refuseUnknownOptions('topic.subscribe', options, SUBSCRIBE_OPTIONS)
-    const { batch = 256, autoCommit = false, onInvalid, onSkipped, ...subscribe } = options
+    const { batch = 256, autoCommit = false, onInvalid, onSkipped, retention, ...subscribe } = options
     checkInteger('batch', batch, 1)
     checkFlag('autoCommit', autoCommit)
     checkSignal(options.signal)
     if (onInvalid !== undefined) checkFunction('onInvalid', onInvalid)
     if (onSkipped !== undefined) checkFunction('onSkipped', onSkipped)
     if (options.group !== undefined) this.#checkGroup(options.group)
-    checkExpiry(options)
+    if (retention !== undefined) subscribe.expires = checkedRetention(retention, options.group)
     if (options.from !== undefined) this.#checkPosition(options.from)
     const reader = new RecordReader(this.#definition, this.#parts, options)
     const { driver, ending } = this.#parts
@@ -167,8 +171,8 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     return { [Symbol.asyncIterator]: () => new CommittingIterator(loops[Symbol.asyncIterator](), this.#parts) }
   }
 
-  async peek(options: TopicPeekOptions): Promise<PeekedRecords<Value>> {
-    checkCall('topic.peek', options, PEEK_OPTIONS)
+  async peek(given: TopicPeekOptions): Promise<PeekedRecords<Value>> {
+    const options = checkedCall('topic.peek', given, PEEK_OPTIONS)
     const { partition, from = 0n, limit = 100, ...call } = options
     checkInteger('partition', partition, 0, this.#definition.rules.partitions - 1)
     checkOffset('from', from)
@@ -189,23 +193,23 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     return Object.defineProperty(page, 'next', { value: records[limit]?.offset })
   }
 
-  async table(options: CallOptions = NO_OPTIONS): Promise<TableView<Value>> {
-    checkCall('topic.table', options, CALL_OPTIONS)
+  async table(given: CallOptions<Duration> = NO_OPTIONS): Promise<TableView<Value>> {
+    const options = checkedCall('topic.table', given, CALL_OPTIONS)
     return openTable(this, { name: this.#topic, ...this.#parts }, options)
   }
 
-  async groups(options: CallOptions = NO_OPTIONS): Promise<readonly GroupOffsets[]> {
-    checkCall('topic.groups', options, CALL_OPTIONS)
+  async groups(given: CallOptions<Duration> = NO_OPTIONS): Promise<readonly GroupOffsets[]> {
+    const options = checkedCall('topic.groups', given, CALL_OPTIONS)
     return this.#parts.driver.topicAdmin.groups(this.name, options)
   }
 
-  async partitions(options: CallOptions = NO_OPTIONS): Promise<readonly PartitionStatus[]> {
-    checkCall('topic.partitions', options, CALL_OPTIONS)
+  async partitions(given: CallOptions<Duration> = NO_OPTIONS): Promise<readonly PartitionStatus[]> {
+    const options = checkedCall('topic.partitions', given, CALL_OPTIONS)
     return this.#parts.driver.topicAdmin.partitions(this.#topic, options)
   }
 
-  async reset(group: string, to: Position, options: CallOptions = NO_OPTIONS): Promise<void> {
-    checkCall('topic.reset', options, CALL_OPTIONS)
+  async reset(group: string, to: Position, given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
+    const options = checkedCall('topic.reset', given, CALL_OPTIONS)
     this.#checkGroup(group)
     this.#checkPosition(to)
     const { topicAdmin } = this.#parts.driver
@@ -220,8 +224,8 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     })
   }
 
-  async deleteGroup(group: string, options: DeleteGroupOptions = NO_OPTIONS): Promise<boolean> {
-    checkCall('topic.deleteGroup', options, DELETE_GROUP_OPTIONS)
+  async deleteGroup(group: string, given: DeleteGroupOptions = NO_OPTIONS): Promise<boolean> {
+    const options = checkedCall('topic.deleteGroup', given, DELETE_GROUP_OPTIONS)
     this.#checkGroup(group)
     const { force = false, ...call } = options
     checkFlag('force', force)
@@ -230,8 +234,8 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot delete consumer groups: use Troupe's own engine`)
   }
 
-  async delete(options: CallOptions = NO_OPTIONS): Promise<void> {
-    checkCall('topic.delete', options, CALL_OPTIONS)
+  async delete(given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
+    const options = checkedCall('topic.delete', given, CALL_OPTIONS)
     return this.#parts.driver.topicAdmin.delete(this.name, options)
   }
 
@@ -275,12 +279,9 @@ function checkOffset(name: string, offset: bigint): void {
   throw badArgument(name, 'a bigint from 0n to 2n ** 53n - 1n', offset)
 }
 
-function checkExpiry({ group, expires }: TopicSubscribeOptions): void {
-  if (expires === undefined) return
-  if (group === undefined) throw invalidArgument('`expires` applies to a group only: add `group`')
-  if (!(typeof expires === 'number' && expires >= 1)) {
-    throw badArgument('expires', 'a number of milliseconds of at least 1', expires)
-  }
+function checkedRetention(retention: Duration, group: string | undefined): Millis {
+  if (group === undefined) throw invalidArgument('`retention` applies to a group only: add `group`')
+  return checkedDuration('retention', retention, 1, Number.POSITIVE_INFINITY)
 }
 
 function batchOf<Value>(
@@ -303,8 +304,8 @@ function batchOf<Value>(
     get signal() {
       return batch.lost
     },
-    commit: publicCall(async (options = NO_OPTIONS) => {
-      checkCall('batch.commit', options, CALL_OPTIONS)
+    commit: publicCall(async (given = NO_OPTIONS) => {
+      const options = checkedCall('batch.commit', given, CALL_OPTIONS)
       return options.timeout === undefined ? commitThroughOutages(parts, batch, options) : batch.commit(options)
     }),
   }

@@ -1,8 +1,9 @@
 /** The run of a handler: its message, and what the handler can do with it. */
 
-import { badArgument, checkDuration, invalidArgument } from '../../../base/argument.ts'
+import { badArgument, invalidArgument } from '../../../base/argument.ts'
 import { type Headers, ORIGIN_HEADER, PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
 import type { Place } from '../../../base/collection/linked-list.ts'
+import { checkedDuration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
@@ -215,10 +216,10 @@ export class HandlerRun implements HandlerContext {
 
   get extend(): HandlerContext['extend'] {
     return publicCall(async (lease) => {
-      checkDuration('lease', lease, 1)
-      const half = this.#parts.clock.now() + halfOf(lease)
-      await this.delivered.extend(lease, {})
-      this.#leaseMs = lease
+      const leaseMs = checkedDuration('lease', lease, 1)
+      const half = this.#parts.clock.now() + halfOf(leaseMs)
+      await this.delivered.extend(leaseMs, {})
+      this.#leaseMs = leaseMs
       this.renewAt = half
       this.#renewEarlier(half)
     })

@@ -1,5 +1,6 @@
 /** Declares the handlers of messages, and the context that they get. */
 
+import type { Duration } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { ExpiryOptions } from '../../../contract/contract.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
@@ -52,7 +53,7 @@ export interface HandlerContext<Result = unknown> {
     map: MapDefinition<Value, Input>,
     key: string,
     value: Input,
-    options?: ExpiryOptions,
+    options?: ExpiryOptions<Duration>,
   ): void
   /** Deletes any key of any strong map. */
   delete<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): void
@@ -70,12 +71,20 @@ export interface HandlerContext<Result = unknown> {
   childOutcomes(this: void): Promise<readonly ChildOutcome[]>
   /**
    * Stores a result, which `queue.result`, `queue.request`, `inspect` and a flow can read. The result is kept for
-   * `keep` milliseconds, by default a day.
+   * `retention`, by default a day.
    *
    * If the result cannot be stored, or is too large for the flow that waits for it (64 KiB), an `Error` is stored in
    * its place, and the message is done nevertheless.
    */
-  result(this: void, value: Result, options?: { readonly keep?: Millis }): void
+  result(
+    this: void,
+    value: Result,
+    options?: {
+      readonly retention?: Duration
+      /** @deprecated Use `retention`. */
+      readonly keep?: Millis
+    },
+  ): void
   /**
    * Commits all effects so far and acknowledges the message now. The handler may continue, but can emit and change
    * nothing more through this context.
@@ -84,10 +93,10 @@ export interface HandlerContext<Result = unknown> {
   /** Stores a value with the message, up to 64 KiB. `inspect` shows the latest one. */
   progress(this: void, value: unknown): Promise<void>
   /**
-   * Sets the length of the message's lease: the lease lasts this many milliseconds from now, and from each extension.
-   * Call `extend` only if the handler blocks the event loop for long. Otherwise the worker extends the lease by itself.
+   * Sets the length of the message's lease: the lease lasts this long from now, and from each extension. Call `extend`
+   * only if the handler blocks the event loop for long. Otherwise the worker extends the lease by itself.
    */
-  extend(this: void, lease: Millis): Promise<void>
+  extend(this: void, lease: Duration): Promise<void>
 }
 
 /**
@@ -116,8 +125,8 @@ export interface BatchContext<Value, Context = HandlerContext> {
 export interface BatchWorkOptions<Value = unknown> extends WorkOptions<Value> {
   /** The most messages in a batch, 1 to 1,000. With order `'key'` a batch has at most one message of each key. */
   readonly size: number
-  /** How long the first message of a batch waits for others, in milliseconds. Default 10. */
-  readonly linger?: Millis
+  /** How long the first message of a batch waits for others. Default `'10ms'`. */
+  readonly linger?: Duration
 }
 
 /** A message whose attempt has failed. */
@@ -140,11 +149,8 @@ export interface WorkOptions<Value = unknown> {
   readonly prefetch?: number
   /** The name of the worker in `stats`. Default: that of the program, such as `billing@n1`. */
   readonly consumer?: string
-  /**
-   * How long an attempt may take, in milliseconds, or Infinity. Default: the `attemptTimeout` of the queue. See
-   * `defineQueue`.
-   */
-  readonly attemptTimeout?: Millis
+  /** How long an attempt may take, or Infinity. Default: the `attemptTimeout` of the queue. See `defineQueue`. */
+  readonly attemptTimeout?: Duration
   /**
    * Closes the worker when it aborts. You need not pass `troupe.signal`: a Troupe drains and closes its workers itself.
    */
@@ -181,10 +187,10 @@ export interface Worker extends AsyncDisposable {
    */
   readonly ended: Promise<void>
   /**
-   * Takes no new messages, waits until handlers have finished or `timeout` milliseconds have passed (default 25,000),
-   * and closes the worker.
+   * Takes no new messages, waits until handlers have finished or `timeout` has passed (default `'25s'`), and closes the
+   * worker.
    */
-  drain(options?: { readonly timeout?: Millis }): Promise<DrainResult>
+  drain(options?: { readonly timeout?: Duration }): Promise<DrainResult>
   /** Closes the worker at once: the signals of its handlers abort, and their messages go back to the queue. */
   close(): Promise<void>
 }

@@ -1,7 +1,8 @@
 /** Runs a handler for the death notices of a queue, as soon as the engine sends them. */
 
-import { checkDurationOrInfinity, checkFunction, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkFunction, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
 import { pauseLength } from '../../../base/backoff.ts'
+import { checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
@@ -81,7 +82,7 @@ export function onDeadLetter<Value>(
   checkFunction('handler', handler)
   checkInteger('concurrency', concurrency, 1)
   checkBound('consumer', consumer)
-  checkDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+  checkedDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
   checkSignal(options.signal)
   const engine = engineOf(parts, definition.name)
   if (engine.reportsDeaths) return new NoticeWorker(parts, { definition, listener: 'hook', handler }, options)
@@ -112,7 +113,7 @@ export class NoticeWorker<Value> implements Worker {
     this.ended.catch(() => undefined)
   }
 
-  async drain(options?: { readonly timeout?: Millis }): Promise<DrainResult> {
+  async drain(options?: { readonly timeout?: Duration }): Promise<DrainResult> {
     this.#ending.abort()
     return this.#worker?.drain(options) ?? NOTHING_DONE
   }

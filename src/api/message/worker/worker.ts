@@ -1,16 +1,9 @@
 /** Runs handlers for the messages of a queue, and extends the leases of these messages meanwhile. */
 
-import {
-  badArgument,
-  checkChoice,
-  checkDuration,
-  checkDurationOrInfinity,
-  checkFunction,
-  checkInteger,
-  refuseUnknownOptions,
-} from '../../../base/argument.ts'
+import { badArgument, checkChoice, checkFunction, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { LinkedList } from '../../../base/collection/linked-list.ts'
+import { checkedDuration, checkedDurationOrInfinity, type Duration, millisOf } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
@@ -69,6 +62,7 @@ export class QueueWorker<Value, Input> implements Worker {
   readonly #work: Work<Value>
   readonly #options: WorkOptions<Value>
   readonly #concurrency: number
+  readonly #attemptMs: Millis | undefined
   /** The most messages in one call of the handler. */
   readonly #size: number
   readonly #prefetch: number
@@ -109,7 +103,8 @@ export class QueueWorker<Value, Input> implements Worker {
     if (typeof handler === 'string' || 'href' in Object(handler))
       throw badArgument('handler', 'a function, such as `inThread(file)` for a module', String(handler))
     checkFunction('handler', handler)
-    if (attemptTimeout !== undefined) checkDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+    this.#attemptMs =
+      attemptTimeout === undefined ? undefined : checkedDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
     checkChoice('trace', options.trace ?? 'continue', ['continue', 'link'])
     checkInteger('concurrency', concurrency, 1)
     checkInteger('prefetch', prefetch, 0)
@@ -145,11 +140,11 @@ export class QueueWorker<Value, Input> implements Worker {
     }
   }
 
-  async drain(options: { readonly timeout?: Millis } = NO_OPTIONS): Promise<DrainResult> {
+  async drain(options: { readonly timeout?: Duration } = NO_OPTIONS): Promise<DrainResult> {
     refuseUnknownOptions('worker.drain', options, DRAIN_OPTIONS)
     const { timeout = DEFAULT_DRAIN_MS } = options
-    checkDuration('timeout', timeout)
-    this.#drained ??= outside(this.#parts, () => this.#drain(timeout))
+    const timeoutMs = checkedDuration('timeout', timeout)
+    this.#drained ??= outside(this.#parts, () => this.#drain(timeoutMs))
     return this.#drained
   }
 
@@ -274,7 +269,7 @@ export class QueueWorker<Value, Input> implements Worker {
       return isReady
     }
     const { clock, scheduler } = this.#parts
-    this.#gathering ??= scheduler.at(clock.now() + linger, () => {
+    this.#gathering ??= scheduler.at(clock.now() + millisOf(linger), () => {
       this.#isGathered = true
       this.#start()
     })
@@ -406,7 +401,7 @@ export class QueueWorker<Value, Input> implements Worker {
 
   /** Calls the handler, with the time limit of an attempt if there is one. */
   #call(runs: readonly HandlerRun[], handle: () => unknown): unknown {
-    const limit = this.#options.attemptTimeout ?? runs[0]?.delivered.attemptMs
+    const limit = this.#attemptMs ?? runs[0]?.delivered.attemptMs
     if (limit === undefined || limit === Number.POSITIVE_INFINITY) return handle()
     return withinLimit(this.#parts, { queue: this.#definition.name, limit }, runs, handle)
   }
@@ -492,5 +487,5 @@ function isHeld({ isLost }: HandlerRun): boolean {
 function checkBatch(batch: BatchSize): void {
   const { size, linger = LINGER_MS } = batch
   checkInteger('size', size, 1, MOST_BATCHED)
-  checkDuration('linger', linger)
+  checkedDuration('linger', linger)
 }

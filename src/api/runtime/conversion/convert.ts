@@ -4,10 +4,11 @@
  */
 
 import { badArgument, checkFlag, checkFunction, defined, invalidArgument } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { ignoring, isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions, MapMark, Revision, TransactionEffect } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
-import { CALL_OPTIONS, callOf, checkCall } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkedCall } from '../../data/call.ts'
 import type { CachedParts } from '../../data/map/cached-handle.ts'
 import {
   type Converting,
@@ -37,7 +38,7 @@ export type Convertible =
   | { readonly kind: 'entity'; readonly map: string }
 
 /** Options of `troupe.cluster.convert`. The `timeout` covers a single read or write. */
-export interface ConvertOptions extends CallOptions {
+export interface ConvertOptions extends CallOptions<Duration> {
   /** Called after each batch of keys. */
   readonly onProgress?: (progress: ConversionProgress) => void
   /** Confirms that no program uses the eventually consistent or Paxos map of the conversion. Such a map cannot be barred. */
@@ -67,8 +68,8 @@ export async function convertMap(
   given: readonly [from: Convertible, to: Convertible],
   options: ConvertOptions,
 ): Promise<Converted> {
-  checkCall('troupe.cluster.convert', options, OPTIONS)
-  const { onProgress = (): void => {}, stopped = false, cancel = false } = options
+  const checked = checkedCall('troupe.cluster.convert', options, OPTIONS)
+  const { onProgress = (): void => {}, stopped = false, cancel = false } = checked
   checkFunction('onProgress', onProgress)
   checkFlag('stopped', stopped)
   checkFlag('cancel', cancel)
@@ -83,7 +84,7 @@ export async function convertMap(
     throw invalidArgument(`nothing can hold back the writes to the ${unbarred.kind} map '${unbarred.name}': ${remedy}`)
   }
   const opener: MapOpener = { map: (definition) => openMap(definition, parts) }
-  const call = callOf(options)
+  const call = callOf(checked)
   const ports = { parts, opener, call }
   const conversion = new Conversion(new Copy({ ...ports, onProgress }, from, to), { ...ports, from, to })
   return cancel ? conversion.cancel() : conversion.run()

@@ -1,11 +1,12 @@
 /** Implements the handles of workflows and runs: checks arguments, and encodes and decodes values. */
 
 import { badArgument, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, callOf, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, type Checked, callOf, checkedCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { isPromise } from '../../data/waiting.ts'
 import type {
@@ -60,8 +61,8 @@ export class WorkflowHandle implements TroupeWorkflow {
     return new WorkflowHandle(this.commander, this.definition, traceparent)
   }
 
-  async start(input: unknown, options: StartOptions = NO_OPTIONS): Promise<RunHandle> {
-    checkCall('workflow.start', options, START_OPTIONS)
+  async start(input: unknown, given: StartOptions = NO_OPTIONS): Promise<RunHandle> {
+    const options = checkedCall('workflow.start', given, START_OPTIONS)
     return this.#start(options.id, input, undefined, options)
   }
 
@@ -71,9 +72,9 @@ export class WorkflowHandle implements TroupeWorkflow {
     name: string,
     ...[value, options = NO_OPTIONS]: [unknown?, RunSignalOptions?]
   ): Promise<RunHandle> {
-    checkCall('workflow.startAndSignal', options, SIGNAL_OPTIONS)
+    const call = checkedCall('workflow.startAndSignal', options, SIGNAL_OPTIONS)
     checkRunId(id)
-    return this.#start(id, input, await this.signalOf(name, value, options), options)
+    return this.#start(id, input, await this.signalOf(name, value, call), call)
   }
 
   run(id: string): RunHandle {
@@ -111,7 +112,7 @@ export class WorkflowHandle implements TroupeWorkflow {
     named: string | undefined,
     raw: unknown,
     signal: SentSignal | undefined,
-    options: StartOptions,
+    options: Checked<StartOptions>,
   ): Promise<RunHandle> {
     const { commander, definition } = this
     let id = named === undefined ? this.newId() : named
@@ -167,8 +168,8 @@ class WorkflowRunHandle implements RunHandle {
     this.id = id
   }
 
-  async result(options: CallOptions = NO_OPTIONS): Promise<unknown> {
-    checkCall('run.result', options, CALL_OPTIONS)
+  async result(given: CallOptions<Duration> = NO_OPTIONS): Promise<unknown> {
+    const options = checkedCall('run.result', given, CALL_OPTIONS)
     return this.#valueOf(await this.#reach(options, () => this.#commander.awaitEnd(this.id, options)))
   }
 
@@ -176,7 +177,7 @@ class WorkflowRunHandle implements RunHandle {
     return this.#ask('update', update, input, options) as Promise<never>
   }
 
-  query(query: Named, ...[input, options = NO_OPTIONS]: [unknown?, CallOptions?]): Promise<never> {
+  query(query: Named, ...[input, options = NO_OPTIONS]: [unknown?, CallOptions<Duration>?]): Promise<never> {
     return this.#ask('query', query, input, options) as Promise<never>
   }
 
@@ -189,8 +190,8 @@ class WorkflowRunHandle implements RunHandle {
     return { [Symbol.asyncIterator]: read as () => AsyncIterator<RunStreamEntry<Value>> }
   }
 
-  async #ask(type: RequestKind, request: Named, input: unknown, options: RunSignalOptions): Promise<unknown> {
-    checkCall(`run.${type}`, options, type === 'update' ? SIGNAL_OPTIONS : CALL_OPTIONS)
+  async #ask(type: RequestKind, request: Named, input: unknown, given: RunSignalOptions): Promise<unknown> {
+    const options = checkedCall(`run.${type}`, given, type === 'update' ? SIGNAL_OPTIONS : CALL_OPTIONS)
     if (typeof request !== 'string' && request?.kind !== type)
       throw badArgument(
         `the ${type}`,
@@ -215,44 +216,44 @@ class WorkflowRunHandle implements RunHandle {
     throw values.decodeError(value, this.#workflow.definition?.options.errors)
   }
 
-  async signal(name: string, value?: unknown, options: RunSignalOptions = NO_OPTIONS): Promise<void> {
-    checkCall('run.signal', options, SIGNAL_OPTIONS)
+  async signal(name: string, value?: unknown, given: RunSignalOptions = NO_OPTIONS): Promise<void> {
+    const options = checkedCall('run.signal', given, SIGNAL_OPTIONS)
     const signal = await this.#workflow.signalOf(name, value, options)
     const command = { type: 'signal', signal, ...(this.#workflow.definition === undefined && UNCHECKED) } as const
     await this.#reach(options, () => this.#commander.sendInOrder(this.id, command, callOf(options)))
   }
 
-  async status(options: CallOptions = NO_OPTIONS): Promise<RunStatus | undefined> {
-    checkCall('run.status', options, CALL_OPTIONS)
+  async status(given: CallOptions<Duration> = NO_OPTIONS): Promise<RunStatus | undefined> {
+    const options = checkedCall('run.status', given, CALL_OPTIONS)
     const { store } = this.#commander
     const head = await this.#commander.headOf(this.id, options)
     return head && statusOf(store, this.id, head)
   }
 
-  async history(options: CallOptions = NO_OPTIONS): Promise<readonly RunEvent[]> {
-    checkCall('run.history', options, CALL_OPTIONS)
+  async history(given: CallOptions<Duration> = NO_OPTIONS): Promise<readonly RunEvent[]> {
+    const options = checkedCall('run.history', given, CALL_OPTIONS)
     const { store } = this.#commander
     const { head, records } = await this.#reach(options, () => readRun(store, this.id, options))
     return eventsOf([...records, ...head.notes], store.values)
   }
 
-  cancel(options: CallOptions = NO_OPTIONS): Promise<boolean> {
+  cancel(options: CallOptions<Duration> = NO_OPTIONS): Promise<boolean> {
     return this.#order('cancel', options)
   }
 
-  kill(options: CallOptions = NO_OPTIONS): Promise<boolean> {
+  kill(options: CallOptions<Duration> = NO_OPTIONS): Promise<boolean> {
     return this.#order('kill', options).catch((error: unknown) => {
       if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
-      return this.#commander.killDamaged(this.id, options)
+      return this.#commander.killDamaged(this.id, checkedCall('run.kill', options, CALL_OPTIONS))
     })
   }
 
-  resume(options: CallOptions = NO_OPTIONS): Promise<boolean> {
+  resume(options: CallOptions<Duration> = NO_OPTIONS): Promise<boolean> {
     return this.#order('resume', options)
   }
 
-  async fork(options: ForkOptions): Promise<RunHandle> {
-    checkCall('run.fork', options, FORK_OPTIONS)
+  async fork(given: ForkOptions): Promise<RunHandle> {
+    const options = checkedCall('run.fork', given, FORK_OPTIONS)
     const { from, count = 1, id = this.#workflow.newId(), labels = {} } = options
     checkLabel('from', from)
     checkInteger('count', count, 1)
@@ -261,8 +262,8 @@ class WorkflowRunHandle implements RunHandle {
     return new WorkflowRunHandle(this.#workflow, id)
   }
 
-  async #order(type: Order['type'], options: CallOptions): Promise<boolean> {
-    checkCall(`run.${type}`, options, CALL_OPTIONS)
+  async #order(type: Order['type'], given: CallOptions<Duration>): Promise<boolean> {
+    const options = checkedCall(`run.${type}`, given, CALL_OPTIONS)
     const order = { type, number: randomId(this.#commander.store.parts.random) }
     return this.#reach(options, () => this.#commander.send(this.id, order, options))
   }

@@ -10,7 +10,7 @@ import {
 } from '../../../base/argument.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, callOf, checkCall, checkSignal } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkedCall, checkSignal } from '../../data/call.ts'
 import { endOfPrefix } from '../../data/key.ts'
 import { orderlyEnd } from '../../data/stream.ts'
 import { checkOwnership } from '../../entity/call/router.ts'
@@ -53,8 +53,8 @@ export function checkEngine({ driver }: Parts): void {
   void driver.expiry
 }
 
-export async function* listRuns(parts: WorkflowParts, options: RunListOptions): AsyncGenerator<RunSummary> {
-  checkCall('workflows.list', options, LIST_OPTIONS)
+export async function* listRuns(parts: WorkflowParts, given: RunListOptions): AsyncGenerator<RunSummary> {
+  const options = checkedCall('workflows.list', given, LIST_OPTIONS)
   const states = statesOf(options)
   const { workflow, after, limit = Number.POSITIVE_INFINITY } = options
   checkIntegerOrInfinity('limit', limit, 0)

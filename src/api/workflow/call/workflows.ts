@@ -5,7 +5,7 @@
 
 import { checkIntegerOrInfinity } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
-import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkedCall, NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { Entities } from '../../entity/call/entities.ts'
 import type { EntityRouter } from '../../entity/call/router.ts'
@@ -108,11 +108,11 @@ export class Workflows {
 /** @param workflows is called only when needed, because it joins the other programs */
 export function workflowCalls(parts: WorkflowParts, workflows: () => Workflows): TroupeWorkflows {
   const summary = async (given: WorkflowSummaryOptions = NO_OPTIONS): Promise<readonly WorkflowSummary[]> => {
-    checkCall('workflows.summary', given, SUMMARY_OPTIONS)
-    const { workflow: only, limit = MOST_COUNTED } = given
+    const call = checkedCall('workflows.summary', given, SUMMARY_OPTIONS)
+    const { workflow: only, limit = MOST_COUNTED } = call
     checkIntegerOrInfinity('limit', limit, 0)
     checkEngine(parts)
-    const options = callOf(given)
+    const options = callOf(call)
     const summaryOf = async (workflow: string): Promise<WorkflowSummary> => {
       const commander = workflows().commanderOf(workflow)
       const [runs] = await Promise.all([countRuns(parts, workflow, { ...options, limit }), commander.met(options)])

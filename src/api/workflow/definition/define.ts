@@ -1,14 +1,11 @@
 /** Checks the definition of a workflow. */
 
-import {
-  badArgument,
-  checkDurationOrInfinity,
-  checkFunction,
-  checkInteger,
-  refuseUnknownOptions,
-} from '../../../base/argument.ts'
+import { badArgument, checkFunction, checkInteger, defined, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkedDurationOrInfinity, checkedWholeDuration, millisOf } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
+import { renamed } from '../../../base/former-names.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
+import type { Millis } from '../../../base/time.ts'
 import { checkName, checkSchema } from '../../data/name.ts'
 import { checkedRule } from '../../data/rate-limit.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
@@ -36,7 +33,7 @@ const OPTIONS: ReadonlySet<string> = new Set([
   'version',
   'errors',
   'timeout',
-  'keep',
+  'retention',
   'runs',
   'steps',
   'key',
@@ -54,7 +51,7 @@ const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['concurrency', 'rate'])
  * @example
  * const order = defineWorkflow('order', async (run, input: Order) => {
  *   const held = await run.step('reserve', () => stock.reserve(input), { undo: (held) => stock.release(held) })
- *   await run.signal('confirmed', { timeout: 86_400_000 })
+ *   await run.signal('confirmed', { timeout: '1d' })
  *   return held.parcel
  * })
  */
@@ -111,29 +108,36 @@ export function defineWorkflow<
 export function defineWorkflow(
   name: string,
   code: WorkflowDefinition['code'],
-  options: WorkflowDefinition['options'] = {},
+  given: WorkflowOptions & Omit<WorkflowDefinition['options'], keyof WorkflowOptions> = {},
 ): WorkflowDefinition {
   checkWorkflowName(name)
   checkFunction('the code of a workflow', code)
+  const options = renamed(given, { keep: 'retention' })
   refuseUnknownOptions('defineWorkflow', options, OPTIONS)
-  const { input, result, signals = {}, version = 1, errors = [], timeout, keep, key } = options
+  const { input, result, signals = {}, version = 1, errors = [], key } = options
   checkSchema(`the input of workflow '${name}'`, input)
   checkSchema(`the result of workflow '${name}'`, result)
   checkSignals(signals)
   checkInteger('version', version, 1, 2 ** 32 - 1)
   if (!Array.isArray(errors) || errors.some((each) => typeof each !== 'function'))
     throw badArgument('errors', 'an array of classes', errors)
-  if (timeout !== undefined) checkDurationOrInfinity('timeout', timeout, 1)
-  if (keep !== undefined) checkInteger('keep', keep, 1, TTL_LIMIT_MS)
   if (key !== undefined) checkFunction('key', key)
-  checkLimits('runs', options.runs, key !== undefined)
-  checkLimits('steps', options.steps, key !== undefined)
   return {
     kind: 'workflow',
     name,
     queue: { ...startsOf(name), ...checkedValues(options) },
     code,
-    options: { ...options },
+    options: { ...given, ...checkedTimes(options) } as WorkflowDefinition['options'],
+  }
+}
+
+/** Checks the options that have durations, and returns them in milliseconds. */
+function checkedTimes({ timeout, retention, runs, steps, key }: WorkflowOptions): WorkflowOptions<never, Millis> {
+  return {
+    ...(timeout !== undefined && { timeout: checkedDurationOrInfinity('timeout', timeout, 1) }),
+    ...(retention !== undefined && { retention: checkedWholeDuration('retention', retention, 1, TTL_LIMIT_MS) }),
+    ...(runs !== undefined && { runs: checkedLimits('runs', runs, key !== undefined) }),
+    ...(steps !== undefined && { steps: checkedLimits('steps', steps, key !== undefined) }),
   }
 }
 
@@ -166,17 +170,18 @@ function checkSignals(signals: SignalSchemas): void {
   }
 }
 
-function checkLimits(option: string, limits: WorkflowLimits = {}, hasKey: boolean): void {
+function checkedLimits(option: string, limits: WorkflowLimits, hasKey: boolean): WorkflowLimits<Millis> {
   refuseUnknownOptions(option, limits, new Set([...LIMIT_OPTIONS, 'perKey']))
-  checkLimit(option, limits)
+  const overall = checkedLimit(option, limits)
   const { perKey } = limits
-  if (perKey === undefined) return
+  if (perKey === undefined) return overall
   if (!hasKey) throw badArgument('key', `a function, because \`${option}\` has \`perKey\``, undefined)
   refuseUnknownOptions(`${option}.perKey`, perKey, LIMIT_OPTIONS)
-  checkLimit(`${option}.perKey`, perKey)
+  return { ...overall, perKey: checkedLimit(`${option}.perKey`, perKey) }
 }
 
-function checkLimit(option: string, { concurrency, rate }: WorkflowLimit): void {
+function checkedLimit(option: string, { concurrency, rate }: WorkflowLimit): WorkflowLimit<Millis> {
   if (concurrency !== undefined) checkInteger(`${option}.concurrency`, concurrency, 1, CONCURRENCY_LIMIT)
   if (rate !== undefined) checkedRule(`${option}.rate`, rate)
+  return defined({ concurrency, rate: rate && { ...rate, per: millisOf(rate.per) } })
 }

@@ -1,5 +1,6 @@
 /** Declares the calls with which programs start, follow and operate runs. */
 
+import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { FailureRecord } from '../../message/failure-record.ts'
@@ -101,7 +102,7 @@ export interface RunEvent {
 }
 
 /** Options of a start. */
-export interface StartOptions extends CallOptions {
+export interface StartOptions extends CallOptions<Duration> {
   /** The id of the run, 1 to 1,024 bytes. A second start with the same id and input starts nothing. Default: a random id. */
   readonly id?: string
   /** The labels of the run. A run that exists keeps its own, and a fork also has those of its origin. */
@@ -132,11 +133,11 @@ export interface RunStreamOptions {
 
 /** The input and the options of a query. A query whose input may be undefined needs neither. */
 export type QueryArguments<Input> = undefined extends Input
-  ? [input?: Input, options?: CallOptions]
-  : [input: Input, options?: CallOptions]
+  ? [input?: Input, options?: CallOptions<Duration>]
+  : [input: Input, options?: CallOptions<Duration>]
 
 /** Options of a signal or an update. */
-export interface RunSignalOptions extends CallOptions {
+export interface RunSignalOptions extends CallOptions<Duration> {
   /**
    * The run takes only one of the signals that have this name and this deduplication id. A fresh history knows the ids
    * of the latest 1,000 signals of the minute before it. The same holds for updates, whose repeats get the first answer.
@@ -165,7 +166,7 @@ export interface RunHandle<Result = unknown, Signals = AnySignals> {
    * Waits for the end of the run, by default without a `timeout`. Resolves with its result, or rejects with its error.
    * A run that was cancelled or killed rejects with `CANCELLED`.
    */
-  result(options?: CallOptions): Promise<Result>
+  result(options?: CallOptions<Duration>): Promise<Result>
   /** Stores a signal, which the run keeps until it asks for it. Rejects with `CONFLICT` if the run has ended. */
   signal<Name extends keyof Signals & string>(name: Name, ...rest: SignalArguments<Signals[Name]>): Promise<void>
   /**
@@ -184,15 +185,15 @@ export interface RunHandle<Result = unknown, Signals = AnySignals> {
   /** Yields the values that steps have written, and waits for further ones until the run has ended. */
   stream<Value = unknown>(options?: RunStreamOptions): AsyncIterable<RunStreamEntry<Value>>
   /** Reads the state of the run. Resolves with undefined if the run does not exist. */
-  status(options?: CallOptions): Promise<RunStatus | undefined>
+  status(options?: CallOptions<Duration>): Promise<RunStatus | undefined>
   /** Reads the events of the run, the oldest first. */
-  history(options?: CallOptions): Promise<readonly RunEvent[]>
+  history(options?: CallOptions<Duration>): Promise<readonly RunEvent[]>
   /** Tells the run to stop and to undo its steps, and does not wait for that. Resolves with false if that comes too late. */
-  cancel(options?: CallOptions): Promise<boolean>
+  cancel(options?: CallOptions<Duration>): Promise<boolean>
   /** Ends the run and its children at once, and undoes nothing. Resolves with false if it has ended otherwise. */
-  kill(options?: CallOptions): Promise<boolean>
+  kill(options?: CallOptions<Duration>): Promise<boolean>
   /** Lets a paused or stuck run try again. Resolves with false if it is in another state. */
-  resume(options?: CallOptions): Promise<boolean>
+  resume(options?: CallOptions<Duration>): Promise<boolean>
   /**
    * Starts a new run with the history of this one up to a step. The fork never undoes the copied steps. Rejects with
    * `INVALID_ARGUMENT` if this run has undone an earlier step, which the fork would count as done.
@@ -232,7 +233,7 @@ export interface RunFilter {
 }
 
 /** Options of `workflows.list`. */
-export interface RunListOptions extends RunFilter, CallOptions {
+export interface RunListOptions extends RunFilter, CallOptions<Duration> {
   /** Only the runs that have all these labels. The list reads the runs with the first one, so put the rarest first. */
   readonly labels?: RunLabels
   /** Only the runs that were started at this time or later. */
@@ -254,7 +255,7 @@ export interface RunWatchOptions extends RunFilter {
 }
 
 /** Options of `workflows.summary`. */
-export interface WorkflowSummaryOptions extends Pick<RunFilter, 'workflow'>, CallOptions {
+export interface WorkflowSummaryOptions extends Pick<RunFilter, 'workflow'>, CallOptions<Duration> {
   /** The number at which the count of a state stops. Counting reads each run. Default 10,000. */
   readonly limit?: number
 }

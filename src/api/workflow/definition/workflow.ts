@@ -1,5 +1,6 @@
 /** Declares workflows, and the access of their code to a run. */
 
+import type { Duration } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { RateLimitOptions } from '../../data/rate-limit.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
@@ -33,21 +34,21 @@ export type RunLabels = Readonly<Record<string, string>>
 export type ErrorClass = abstract new (...input: never[]) => Error
 
 /** A limit that holds for all programs of a cluster together. */
-export interface WorkflowLimit {
+export interface WorkflowLimit<Time = Duration> {
   /** How many may be under way at once, 1 to 10,000. */
   readonly concurrency?: number
   /** How many may begin in any period. With `burst`, they are also spread evenly over the period. */
-  readonly rate?: RateLimitOptions
+  readonly rate?: RateLimitOptions<Time>
 }
 
 /** The limits for all runs of a workflow together, and for the runs with the same `key`. */
-export interface WorkflowLimits extends WorkflowLimit {
+export interface WorkflowLimits<Time = Duration> extends WorkflowLimit<Time> {
   /** The limit for each key. It needs the option `key`. */
-  readonly perKey?: WorkflowLimit
+  readonly perKey?: WorkflowLimit<Time>
 }
 
 /** Options of a workflow. */
-export interface WorkflowOptions<Input = never> {
+export interface WorkflowOptions<Input = never, Time = Duration> {
   /** Checks the result. A result that does not fit fails the run. The schema must not be asynchronous. */
   readonly result?: StandardSchema
   /**
@@ -57,14 +58,16 @@ export interface WorkflowOptions<Input = never> {
   readonly version?: number
   /** The classes of the errors that steps throw, and that the code recognises with `instanceof`. */
   readonly errors?: readonly ErrorClass[]
-  /** How long a run may take, in milliseconds. Then it is undone, and fails with `TIMEOUT`. Default: no limit. */
-  readonly timeout?: Millis
-  /** How long a finished run is kept, in milliseconds. Its id stays taken for so long. Default 7 days. */
+  /** How long a run may take. Then it is undone, and fails with `TIMEOUT`. Default: no limit. */
+  readonly timeout?: Time
+  /** How long a finished run is kept. Its id stays taken for so long. Default 7 days. */
+  readonly retention?: Time
+  /** @deprecated Use `retention`. */
   readonly keep?: Millis
   /** Limits the runs that have begun. A run keeps its place while it waits. Further runs are `'queued'`. */
-  readonly runs?: WorkflowLimits
+  readonly runs?: WorkflowLimits<Time>
   /** Limits the attempts of steps that execute. A run that waits needs no place. */
-  readonly steps?: WorkflowLimits
+  readonly steps?: WorkflowLimits<Time>
   /** Returns the key of a run for the limits in `perKey`, such as its customer. */
   readonly key?: (input: Input) => string
 }
@@ -82,8 +85,8 @@ export interface WorkflowDefinition<Input = unknown, Result = unknown, Signals =
   readonly queue: QueueDefinition<unknown, Input>
   /** The function of the workflow. */
   readonly code: (run: never, input: never) => Promise<Result>
-  /** The options of the workflow. */
-  readonly options: WorkflowOptions &
+  /** The options of the workflow, with durations in milliseconds. */
+  readonly options: WorkflowOptions<never, Millis> &
     ValuesOption<'json' | undefined> & { readonly input?: StandardSchema; readonly signals?: SignalSchemas }
   /** Carries the types of the signals. It has no value. */
   readonly signals?: Signals
@@ -124,11 +127,13 @@ export interface StepOptions<Result = unknown> {
   /** How many attempts may fail before the step throws. Default 3. */
   readonly maxAttempts?: number
   /** The pause before the next attempt, or `'reject'` for none. Default: `exponentialDelay` from one second. */
-  readonly retry?: RetryPolicy
-  /** How long an attempt may take, in milliseconds. Then it has failed with `TIMEOUT`. Default: no limit. */
+  readonly retry?: RetryPolicy<Duration>
+  /** How long an attempt may take. Then it has failed with `TIMEOUT`. Default: no limit. */
+  readonly attemptTimeout?: Duration
+  /** @deprecated Use `attemptTimeout`. */
   readonly timeout?: Millis
-  /** How long an attempt may go without a `heartbeat`, in milliseconds. Then it has failed with `TIMEOUT`. Default: no limit. */
-  readonly heartbeatTimeout?: Millis
+  /** How long an attempt may go without a `heartbeat`. Then it has failed with `TIMEOUT`. Default: no limit. */
+  readonly heartbeatTimeout?: Duration
   /**
    * Reverses the finished step if the run fails or is cancelled later. It gets the step's result. It is a durable step
    * too, with the same `retry` and `timeout`, and at least 3 attempts.
@@ -208,23 +213,23 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown, Rules = unde
     work: (context: StepContext) => Result | PromiseLike<Result>,
     options?: StepOptions<NoInfer<AfterRules<Result, Rules>>>,
   ): Promise<Stored<AfterRules<Result, Rules>>>
-  /** Waits for this many milliseconds, or until a `Date`. The wait survives restarts. */
-  sleep(this: void, time: Millis | { getTime(): WallMillis }): Promise<void>
+  /** Waits for this long, or until a `Date`. The wait survives restarts. */
+  sleep(this: void, time: Duration | { getTime(): WallMillis }): Promise<void>
   /**
    * Resolves with the value of the next signal with this name, which may have come before the call. Rejects with
-   * `TIMEOUT` if none comes within `timeout` milliseconds, or resolves with `otherwise` if that is given. A call that
-   * has lost a `Promise.race` takes no signal.
+   * `TIMEOUT` if none comes within `timeout`, or resolves with `otherwise` if that is given. A call that has lost a
+   * `Promise.race` takes no signal.
    */
   signal<Name extends keyof Signals & string, const Otherwise = never>(
     this: void,
     name: Name,
-    options?: { readonly timeout?: Millis; readonly otherwise?: Otherwise },
+    options?: { readonly timeout?: Duration; readonly otherwise?: Otherwise },
   ): Promise<Signals[Name] | NoInfer<Otherwise>>
   /**
-   * Resolves with true once a condition holds, or with false after `timeout` milliseconds. Troupe checks the condition
-   * after each event of the run. It may only read variables of the code.
+   * Resolves with true once a condition holds, or with false after `timeout`. Troupe checks the condition after each
+   * event of the run. It may only read variables of the code.
    */
-  until(this: void, condition: () => boolean, options?: { readonly timeout?: Millis }): Promise<boolean>
+  until(this: void, condition: () => boolean, options?: { readonly timeout?: Duration }): Promise<boolean>
   /**
    * Answers an update from now on. The handler is code of the run: it may change variables, and await calls of `run`.
    * Its result or error goes to the caller. `validate` refuses an update by throwing, before anything is stored. It

@@ -45,7 +45,7 @@ export async function* stalledGates(definition: WorkflowDefinition, parts: Workf
 }
 
 /** A gate whose limit a deploy has removed lets everybody pass. */
-function limitOf({ options }: WorkflowDefinition, gate: string): WorkflowLimit {
+function limitOf({ options }: WorkflowDefinition, gate: string): WorkflowLimit<Millis> {
   const limits = options[gate.startsWith('runs') ? 'runs' : 'steps']
   return (gate.includes(' ') ? limits?.perKey : limits) ?? {}
 }
@@ -115,7 +115,7 @@ export class Gate {
   }
 
   /** Counts an admission and returns 0, or returns how long the rate allows none. */
-  async #pass(state: GateState, rate: RateLimitOptions): Promise<Millis> {
+  async #pass(state: GateState, rate: RateLimitOptions<Millis>): Promise<Millis> {
     const { driver } = this.#store.parts
     const now = await this.#store.time(this.#name, {})
     // A time in the future is from a clock that was ahead.

@@ -2,8 +2,6 @@
 
 import {
   badArgument,
-  checkDuration,
-  checkDurationOrInfinity,
   checkFlag,
   checkFunction,
   checkIntegerOrInfinity,
@@ -13,7 +11,9 @@ import {
   refuseUnknownOptions,
   unknownName,
 } from '../../../base/argument.ts'
-import type { Millis, WallMillis } from '../../../base/time.ts'
+import { checkedDuration, checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
+import { renamed } from '../../../base/former-names.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { exponentialDelay } from '../../message/retry.ts'
@@ -40,11 +40,12 @@ const DEFAULT_RETRY = exponentialDelay({ jitter: 0.2 })
 const STEP_OPTIONS: ReadonlySet<string> = new Set([
   'maxAttempts',
   'retry',
-  'timeout',
+  'attemptTimeout',
   'heartbeatTimeout',
   'undo',
   'uncancellable',
 ])
+const FORMER_STEP_OPTIONS = { timeout: 'attemptTimeout' }
 const SIGNAL_OPTIONS: ReadonlySet<string> = new Set(['timeout', 'otherwise'])
 const UNTIL_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
 const CHILD_OPTIONS: ReadonlySet<string> = new Set(['id', 'labels'])
@@ -235,9 +236,9 @@ export class RunAccess implements WorkflowRun {
     return this.#calls.call(kind, name, this.#scope, details) as Promise<never>
   }
 
-  #after(timeout: Millis = Number.POSITIVE_INFINITY): WallMillis {
-    checkDurationOrInfinity('timeout', timeout)
-    return this.#calls.now + timeout
+  #after(timeout: Duration = Number.POSITIVE_INFINITY): WallMillis {
+    const timeoutMs = checkedDurationOrInfinity('timeout', timeout)
+    return this.#calls.now + timeoutMs
   }
 
   #endOf(time: Parameters<WorkflowRun['sleep']>[0]): WallMillis {
@@ -245,8 +246,7 @@ export class RunAccess implements WorkflowRun {
       checkTime('the end of a sleep', time.getTime())
       return time.getTime()
     }
-    checkDuration('the length of a sleep', time as Millis, -LONGEST_MS)
-    return this.#calls.now + (time as Millis)
+    return this.#calls.now + checkedDuration('the length of a sleep', time, -LONGEST_MS)
   }
 
   #enter<Result>(part: (run: WorkflowRun) => PromiseLike<Result>, isUncancellable: boolean): RunScope<Result> {
@@ -319,16 +319,17 @@ export function checkSignalName({ name: workflow, options }: WorkflowDefinition,
   throw invalidArgument(unknownName(`workflow '${workflow}' has no signal`, name, Object.keys(signals)))
 }
 
-function workOf<Result>(run: Work['run'], options: StepOptions<Result>): Work {
+function workOf<Result>(run: Work['run'], given: StepOptions<Result>): Work {
+  const options = renamed(given, FORMER_STEP_OPTIONS)
   checkFunction('the function of a step', run)
   refuseUnknownOptions('run.step', options, STEP_OPTIONS)
   const { maxAttempts = DEFAULT_ATTEMPTS, retry = DEFAULT_RETRY, undo, uncancellable = false } = options
-  const { timeout = Number.POSITIVE_INFINITY, heartbeatTimeout = Number.POSITIVE_INFINITY } = options
+  const { attemptTimeout = Number.POSITIVE_INFINITY, heartbeatTimeout = Number.POSITIVE_INFINITY } = options
   checkIntegerOrInfinity('maxAttempts', maxAttempts, 1)
-  if (typeof retry !== 'function') throw badArgument('retry', 'a function, such as fixedDelay(1_000)', retry)
-  checkDurationOrInfinity('timeout', timeout, 1)
-  checkDurationOrInfinity('heartbeatTimeout', heartbeatTimeout, 1)
+  if (typeof retry !== 'function') throw badArgument('retry', "a function, such as fixedDelay('1s')", retry)
+  const timeout = checkedDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+  const heartbeatTimeoutMs = checkedDurationOrInfinity('heartbeatTimeout', heartbeatTimeout, 1)
   if (undo !== undefined) checkFunction('undo', undo)
   checkFlag('uncancellable', uncancellable)
-  return { run, maxAttempts, retry, timeout, heartbeatTimeout, undo, effect: '' }
+  return { run, maxAttempts, retry, timeout, heartbeatTimeout: heartbeatTimeoutMs, undo, effect: '' }
 }

@@ -46,9 +46,9 @@ function isLimit(limit: WorkflowLimit | undefined): boolean {
 export function activate(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
   const { head } = draft
   if (head?.state !== 'queued' && head?.state !== 'waiting') return
-  const { version = 1, keep = DEFAULT_KEEP_MS } = definition.options
+  const { version = 1, retention = DEFAULT_KEEP_MS } = definition.options
   const timeout = timeoutOf(head, definition)
-  if (head.version === 0) draft.change({ version, keep: Math.max(keep, head.keep), timeout })
+  if (head.version === 0) draft.change({ version, keep: Math.max(retention, head.keep), timeout })
   else if (head.timeout === 0) draft.change({ timeout })
   if (head.state === 'queued' && !draft.has(RUN_ASK)) joinLine(draft, definition, values)
   const end = head.startedAt + timeout

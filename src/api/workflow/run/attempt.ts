@@ -147,7 +147,7 @@ export class StepAttempt {
     const { timeout } = this.#work
     if (timeout < Number.POSITIVE_INFINITY)
       this.#timers.timeout = this.#after(timeout, () =>
-        this.#giveUp(`did not finish within its \`timeout\` of ${timeout} ms`),
+        this.#giveUp(`did not finish within its \`attemptTimeout\` of ${timeout} ms`),
       )
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {

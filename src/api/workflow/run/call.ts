@@ -1,6 +1,7 @@
 /** A call of a workflow's code that has no outcome in the history yet. */
 
 import type { HeapEntry } from '../../../base/collection/heap.ts'
+import type { Duration } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { findCallers, withCallers } from '../../../call/caller-stack.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
@@ -16,7 +17,7 @@ export const DEFAULT_ATTEMPTS = 3
 export interface Work {
   readonly run: (context: UndoContext) => unknown
   readonly maxAttempts: number
-  readonly retry: RetryPolicy
+  readonly retry: RetryPolicy<Duration>
   readonly timeout: Millis
   readonly heartbeatTimeout: Millis
   readonly undo: ((result: never, context: UndoContext) => unknown) | undefined

@@ -33,7 +33,7 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
     return new TroupeError(
       'NO_QUORUM',
       `the cluster has not started ${when}: its first start needs all nodes that \`join\` names. ` +
-        'Start the missing ones, or let `open` wait for them with `waitForClusterMs`',
+        'Start the missing ones, or let `open` wait for them with `waitForCluster`',
     )
   }
   if (isLeaderless) {

@@ -279,7 +279,7 @@ export async function waitFor(
       : new TroupeError(
           'TIMEOUT',
           'the cluster did not confirm the settings of this queue or topic in time, so the call was not carried out: try again. ' +
-            'If its nodes are still starting, let `open` wait for them with `waitForClusterMs`',
+            'If its nodes are still starting, let `open` wait for them with `waitForCluster`',
           {
             cause: entry.failure,
           },

@@ -1,5 +1,7 @@
 import { createTroupe } from '../../../api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { LONGEST_MS } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { type Random, SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -25,8 +27,8 @@ export interface ApplicationContext {
   readonly signal: AbortSignal
   /** Virtual milliseconds. */
   now(): Millis
-  /** Pauses the application for this many virtual milliseconds. */
-  readonly sleep: (duration: Millis) => Promise<void>
+  /** Pauses the application for this long in virtual time. */
+  readonly sleep: (duration: Duration) => Promise<void>
 }
 
 /**
@@ -70,7 +72,7 @@ const RETURN_MS: Millis = 60_000
  * const counters = defineMap('counters')
  * const { ok, failure } = await simulateApplication(
  *   async (troupe, { node, signal, sleep }) => {
- *     for (; !signal.aborted; await sleep(100)) await troupe.map(counters).set(node, 1, { timeout: 60_000 })
+ *     for (; !signal.aborted; await sleep(100)) await troupe.map(counters).set(node, 1, { timeout: '1m' })
  *   },
  *   { seed: 7, nodes: 3, faults: ['crash', 'partition'] },
  * )
@@ -147,7 +149,15 @@ class ApplicationHosts {
       random,
       signal: this.#ending.signal,
       now: () => computer.now(),
-      sleep: (duration) => new Promise((resolve) => void computer.at(computer.now() + duration, resolve)),
+      sleep: (duration) =>
+        new Promise(
+          (resolve) =>
+            void computer.at(
+              computer.now() +
+                checkedDuration('the length of a sleep', duration, -LONGEST_MS, Number.POSITIVE_INFINITY),
+              resolve,
+            ),
+        ),
     }
     computer.defer(() => {
       this.#application(

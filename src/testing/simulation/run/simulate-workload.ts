@@ -55,6 +55,7 @@ import {
   QUIET,
   type Scenario,
   type ScenarioChoice,
+  secondsOf,
 } from '../world/scenario.ts'
 import { withoutStacks } from '../world/stacks.ts'
 import { catchUp } from './catch-up.ts'
@@ -243,7 +244,7 @@ async function run(options: WorkloadOptions): Promise<WorkloadResult> {
  * only Raft messages must tolerate more, which `simulate` tests.
  */
 function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom): Scenario {
-  const { faults, virtualSeconds, workload } = options
+  const { faults, workload } = options
   const more: FaultKind[] = PROGRAM_FAULTS.filter(() => random.next() < 0.5)
   // Most promises of the workload `deploy` hold only without faults.
   const isQuiet = (drawn.faults.length === 0 || workload === 'deploy') && random.next() < 0.5
@@ -258,7 +259,7 @@ function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom):
   return {
     ...drawn,
     faults: faults ?? (isQuiet ? [] : [...(ofNodes ?? drawn.faults), ...more]),
-    virtualSeconds: virtualSeconds ?? Math.ceil(drawn.virtualSeconds / 2),
+    virtualSeconds: secondsOf(options) ?? Math.ceil(drawn.virtualSeconds / 2),
     network: isFlawless ? { ...QUIET, delayMs: drawn.network.delayMs } : { ...drawn.network, mode: 'stream' },
     ...(workload === 'backup' ? { compareMs: COMPARE_MS } : {}),
     ...(isSmall ? { limits: drawSmallLimits(random, REFUSED.has(workload)) } : {}),

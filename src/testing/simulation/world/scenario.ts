@@ -3,6 +3,8 @@
  * and its faults.
  */
 
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
+import { eitherName } from '../../../base/former-names.ts'
 import { pick, type SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { NodeSettings } from '../../../native/engine/cluster/node/shared/settings.ts'
@@ -162,7 +164,12 @@ export interface Scenario {
 }
 
 /** Settings that replace those drawn from the seed. */
-export type ScenarioChoice = Partial<Pick<Scenario, 'nodes' | 'shards' | 'clients' | 'virtualSeconds' | 'faults'>>
+export type ScenarioChoice = Partial<Pick<Scenario, 'nodes' | 'shards' | 'clients' | 'faults'>> & {
+  /** How long the faults last, in virtual time. */
+  readonly duration?: Duration
+  /** @deprecated Use `duration`. */
+  readonly virtualSeconds?: number
+}
 
 export function drawScenario(seed: number, choice: ScenarioChoice, random: SeededRandom): Scenario {
   // Draw every setting, also those that the caller has set, so that the rest of the scenario stays the same.
@@ -182,7 +189,7 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
     shards: choice.shards ?? shards,
     clients: choice.clients ?? clients,
     concurrency,
-    virtualSeconds: choice.virtualSeconds ?? 20 + random.below(30),
+    virtualSeconds: secondsOf(choice) ?? 20 + random.below(30),
     faults,
     partitions: subset(random, PARTITIONS),
     faultEveryMs: 500 + random.below(5000),
@@ -306,4 +313,9 @@ function drawNetwork(random: SeededRandom): LinkQuality {
 function subset<Value>(random: SeededRandom, all: readonly Value[]): Value[] {
   const kept = all.filter(() => random.next() < 0.5)
   return kept.length > 0 ? kept : [pick(random, all)]
+}
+
+export function secondsOf({ duration, virtualSeconds }: ScenarioChoice): number | undefined {
+  if (duration === undefined) return virtualSeconds
+  return eitherName('duration', checkedDuration('duration', duration) / 1000, 'virtualSeconds', virtualSeconds)
 }

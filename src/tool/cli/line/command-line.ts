@@ -3,7 +3,7 @@
 import { parseArgs } from 'node:util'
 import { defined, unknownName } from '../../../base/argument.ts'
 import { parseTime } from '../../../base/calendar/date.ts'
-import { readDuration } from '../../../base/duration.ts'
+import { millisOf } from '../../../base/duration.ts'
 import type { ReadLevel } from '../../../contract/contract.ts'
 
 /** An option of a command. */
@@ -253,5 +253,6 @@ const LEAST_BARE_MS = 100
 /** Reads a duration such as `90s` or `1h30m`. */
 export function parseDuration(text: string): number | undefined {
   if (/^\d+$/.test(text)) return Number(text) === 0 || Number(text) >= LEAST_BARE_MS ? Number(text) : undefined
-  return readDuration(text)
+  const millis = millisOf(text)
+  return Number.isNaN(millis) ? undefined : millis
 }

@@ -1,6 +1,6 @@
 /** Publishes records to topics that a client names. */
 
-import { callOf } from '../../../api/data/call.ts'
+import { type Checked, callOf } from '../../../api/data/call.ts'
 import type { PublishOptions, TopicDefinition } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
@@ -29,7 +29,7 @@ export class RecordPublisher {
     this.#clock = clock
   }
 
-  publish(name: string, value: unknown, options: PublishOptions): Promise<Published> {
+  publish(name: string, value: unknown, options: Checked<PublishOptions>): Promise<Published> {
     return this.use(name, callOf(options), (definition) => this.#troupe.topic(definition).publish(value, options))
   }
 

@@ -4,8 +4,9 @@ import { waitAtMost } from '../../../api/data/waiting.ts'
 import type { AcknowledgeOptions, ReceivedMessage, TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../../../api/message/queue.ts'
 import { isKeyConflict } from '../../../api/message/settlement.ts'
-import { badArgument, checkDuration, defined } from '../../../base/argument.ts'
+import { badArgument, defined } from '../../../base/argument.ts'
 import { RETRY_HEADER } from '../../../base/binary/headers.ts'
+import { checkedDuration } from '../../../base/duration.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { allEnded } from '../../../call/steps.ts'
@@ -85,10 +86,10 @@ export class ClientMessage implements Held {
     const { message } = this
     if (outcome === 'extend') {
       if (typeof lease !== 'number') throw badArgument('lease', 'a number of milliseconds', lease)
-      checkDuration('lease', lease, 1)
+      const leaseMs = checkedDuration('lease', lease, 1)
       if (progress !== undefined) await message.progress(fromJson(progress))
-      await message.extend(lease + GRACE_MS)
-      return lease
+      await message.extend(leaseMs + GRACE_MS)
+      return leaseMs
     }
     const reason = settlement.error ?? 'the client gave no reason'
     const error = typeof reason === 'string' ? { message: reason } : reason

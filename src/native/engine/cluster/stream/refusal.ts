@@ -87,7 +87,7 @@ export function barRefusal(bar: Bar): Uint8Array {
  */
 export function staleMessage(ageMs: Millis, limitMs: Millis): string {
   const state = Number.isFinite(ageMs) ? `may be ${Math.round(ageMs)} ms out of date` : 'has not caught up yet'
-  return `this replica ${state}, and \`maxStalenessMs\` is ${limitMs}: try again, or allow more`
+  return `this replica ${state}, and \`maxStaleness\` is ${limitMs} ms: try again, or allow more`
 }
 
 /** Encodes the reply `REPLY.notLeader`, which names the leader. */

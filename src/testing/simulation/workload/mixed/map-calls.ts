@@ -11,6 +11,7 @@ import type {
   TroupeMap,
   UpdateOptions,
 } from '../../../../api/data/map/map.ts'
+import type { Duration } from '../../../../base/duration.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { ExpiryOptions, ReadLevel, ReadOptions, WriteOptions, Written } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
@@ -25,7 +26,7 @@ const FENCED = { fence: fenceOf }
 const CONDITIONS: OptionsOf<SwapOptions> = { ...FENCED, ifRevision: revisionOf }
 export const EXPIRY: OptionsOf<ExpiryOptions> = { ttl: ttlOf, keepTtl: (actor) => actor.pick(true, false) }
 const MANY: OptionsOf<ManyWriteOptions> = { ...FENCED, ...EXPIRY }
-const WRITE: OptionsOf<WriteOptions> = { ...CONDITIONS, ...MANY }
+const WRITE: OptionsOf<WriteOptions<Duration>> = { ...CONDITIONS, ...MANY }
 const UPDATE: OptionsOf<UpdateOptions> = { ...FENCED, ttl: ttlOf }
 const INCREMENT: OptionsOf<IncrementOptions> = {
   ...UPDATE,

@@ -6,12 +6,12 @@ import type { Actor, CallsOf, OptionsOf } from './actor.ts'
 import { PUBLISH, timeOf } from './message-options.ts'
 import { contentOf, countOf, topicFor } from './things.ts'
 
-const SUBSCRIBE: OptionsOf<TopicSubscribeOptions> = {
+const SUBSCRIBE: OptionsOf<Omit<TopicSubscribeOptions, 'expires'>> = {
   group: groupOf,
   from: positionOf,
   batch: countOf,
   autoCommit: (actor) => actor.pick(true, false),
-  expires: (actor) => actor.mostly([86_400_000, 23_000], [0, 2 ** 53]),
+  retention: (actor) => actor.mostly([86_400_000, 23_000], [0, 2 ** 53]),
   onInvalid: () => () => {},
   onSkipped: () => () => {},
 }

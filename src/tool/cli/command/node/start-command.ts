@@ -29,7 +29,7 @@ const NOT_FLAGS: ReadonlySet<OptionName> = new Set<OptionName>([
   'entities',
   'logger',
   'secret',
-  'waitForClusterMs',
+  'waitForCluster',
   'workflows',
 ])
 const NOTICE_MS = 5_000
