@@ -121,11 +121,13 @@ describe('the code blocks of README and docs', () => {
     const [first = ''] = blocks('README.md', 'js')
     writeFileSync(join(compiled, 'first.mjs'), first)
     writeFileSync(join(compiled, 'application.mjs'), blocks('docs/guide/start/first-cluster.md', 'js').join('\n'))
+    writeFileSync(join(compiled, 'quick.mjs'), blocks('docs/guide/start/quick-start.md', 'js').join('\n'))
     printed = await run([
       ...running.map(([document]) => [document, `${nameOf(document)}.mjs`] as const),
       ['first', 'first.mjs'],
       ['first', 'first.mjs'],
       ['application', 'application.mjs'],
+      ['quick', 'quick.mjs'],
       ['patterns', 'own-patterns.mjs'],
     ])
     for (const server of servers) await server.end()
@@ -146,6 +148,10 @@ describe('the code blocks of README and docs', () => {
 
   test('the first program of the README keeps its data from one run to the next', () => {
     expect(printed.get('first')).toEqual(['sent to ann', 'visit 2'])
+  })
+
+  test('the program of the quick start prints what the page shows', () => {
+    expect([`${printed.get('quick')?.join('\n')}\n`]).toEqual(blocks('docs/guide/start/quick-start.md', 'text'))
   })
 
   test('the lines in the table of patterns in the README run', () => {

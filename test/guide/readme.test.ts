@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { filesBelow, textOf } from './blocks.ts'
+import { blocks, filesBelow, textOf } from './blocks.ts'
 import { PATTERNS } from './patterns.ts'
 import { STOPS } from './tour-page.ts'
 
@@ -40,4 +40,8 @@ test('no page tells the reader to install the package by its name, which is not 
   const pages = ['README.md', 'examples/README.md', ...guides]
   const installs = /\b(npm|pnpm|yarn|bun) (i|install|add)( [^\s#`]+)* troupe(@(?!file:)\S+)?(\s|`|$)/
   expect(pages.filter((page) => installs.test(textOf(page)))).toEqual([])
+})
+
+test('the home page of the site shows the first program of the README', () => {
+  expect(blocks('site/home.md', 'js')).toEqual(blocks('README.md', 'js').slice(0, 1))
 })

@@ -58,10 +58,18 @@ test('the README links only to files that the package has', () => {
 
 test.each([
   ['docs/README.md', 'docs/guide'],
+  ['docs/reference/README.md', 'docs/reference'],
   ['docs/decisions/README.md', 'docs/decisions'],
 ])('the index %s leads to each page in %s', (index, folder) => {
   const listed = [index, ...linksOf(index).map(({ target }) => target)]
-  expect(filesBelow(folder).filter((page) => !listed.includes(page))).toEqual([])
+  expect(filesBelow(folder).filter((page) => !listed.includes(page) && !page.includes('/api/'))).toEqual([])
+})
+
+test.each([
+  ['the guides have', 45_000, filesBelow('docs/guide')],
+  ['ARCHITECTURE.md has', 1_500, ['ARCHITECTURE.md']],
+])('%s at most %i words, with code and tables', (_, most, pages) => {
+  expect(pages.map(textOf).join(' ').trim().split(/\s+/).length).toBeLessThanOrEqual(most)
 })
 
 const DEPRECATED = Array.from(

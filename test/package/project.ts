@@ -39,7 +39,7 @@ const QUIET = {
 /** The settings of this checkout and of vitest, which the projects of users do not have. */
 const FOREIGN = /^(npm_(?!config_(registry|cache)$)|NODE_ENV$|CI$|VITEST|FORCE_COLOR$)/
 
-const RECIPES = 'docs/guide/start/frameworks.md'
+const RECIPES = ['docs/guide/start/frameworks.md', 'docs/reference/start/tools.md']
 export const PROGRAM = blocks('README.md', 'js')[0] ?? ''
 /** The program prints its lines, and no warning. */
 export const PRINTED = { stdout: 'sent to ann\nvisit 1\n', stderr: '' }
@@ -62,15 +62,17 @@ export function usePackedFile(): void {
 
 /** Returns the file of a recipe, whose first line names it. */
 export function recipe(file: string): string {
-  const found = blocks(RECIPES, 'js').find((block) => block.startsWith(`// ${file}\n`))
-  if (found === undefined) throw new Error(`${RECIPES} has no file ${file}`)
+  const found = RECIPES.flatMap((page) => blocks(page, 'js')).find((block) => block.startsWith(`// ${file}\n`))
+  if (found === undefined) throw new Error(`no recipe has the file ${file}`)
   return found
 }
 
 /** Returns the command of a recipe that begins with these words. */
 export function command(start: string): string {
-  const found = blocks(RECIPES, 'sh').flatMap((block) => block.split('\n').filter((line) => line.startsWith(start)))
-  if (found[0] === undefined) throw new Error(`${RECIPES} has no command ${start}`)
+  const found = RECIPES.flatMap((page) => blocks(page, 'sh')).flatMap((block) =>
+    block.split('\n').filter((line) => line.startsWith(start)),
+  )
+  if (found[0] === undefined) throw new Error(`no recipe has the command ${start}`)
   return found[0]
 }
 

@@ -2,6 +2,7 @@ import { expect } from 'vitest'
 import { CLOSE, type Pages } from './page.ts'
 
 export const START: Pages = {
+  'docs/guide/start/concepts.md': { end: CLOSE },
   'docs/guide/start/frameworks.md': {
     reader: `
       import { once } from 'node:events'

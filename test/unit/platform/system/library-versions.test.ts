@@ -36,5 +36,5 @@ test('package.json names each library without a range, and the guide names its f
   const peers = [...Object.keys(SUPPORTED), '@types/express-session', '@types/pg'].sort()
   expect([peerDependencies, Object.keys(peerDependenciesMeta)]).toEqual([undefined, peers])
   for (const [name, [first]] of Object.entries(SUPPORTED))
-    expect(read('docs/guide/start/frameworks.md')).toContain(`| \`${name}\` | ${first} `)
+    expect(read('docs/reference/start/tools.md')).toContain(`| \`${name}\` | ${first} `)
 })

@@ -1,0 +1,41 @@
+/** Renders Markdown as GitHub does, and prepares wide tables for narrow screens. */
+
+import { slug } from 'github-slugger'
+import type { MarkdownOptions, MarkdownRenderer } from 'vitepress'
+
+type Token = ReturnType<MarkdownRenderer['parse']>[number]
+
+export const MARKDOWN: MarkdownOptions = {
+  anchor: { slugify: slug },
+  attrs: { disable: true },
+  linkify: false,
+  config(markdown) {
+    const { rules } = markdown.renderer
+    const { fence } = rules
+    rules.fence = (tokens, at, ...rest) => {
+      const token = tokens[at]
+      if (token?.info === 'mermaid') return `<Diagram source="${encodeURIComponent(token.content)}" />`
+      return fence?.(tokens, at, ...rest) ?? ''
+    }
+    // Without `v-pre`, Vue would evaluate `{{ … }}`.
+    rules.code_inline = (tokens, at) => `<code v-pre>${markdown.utils.escapeHtml(tokens[at]?.content ?? '')}</code>`
+    rules.table_open = (tokens, at) => {
+      const end = tokens.findIndex(({ type }, index) => index > at && type === 'table_close')
+      return `<table tabindex="0" class="${layOut(tokens.slice(at, end))}">`
+    }
+  },
+}
+
+/** Labels each cell with its column, and returns the class that says on which screens the rows become cards. */
+function layOut(table: readonly Token[]): string {
+  const cellsOf = (type: string) =>
+    table.flatMap((cell, at) => {
+      if (cell.type !== type) return []
+      return [{ cell, text: (table[at + 1]?.children ?? []).map(({ content }) => content).join('') }]
+    })
+  const [columns, cells] = [cellsOf('th_open'), cellsOf('td_open')]
+  for (const [at, { cell }] of cells.entries()) cell.attrSet('data-label', columns[at % columns.length]?.text ?? '')
+  const rowLength = cells.reduce((sum, { text }) => sum + text.length, 0) / (cells.length / columns.length)
+  if (columns.length * rowLength > 800 && columns.length > 2) return 'cards'
+  return columns.length * rowLength > 150 ? 'cards-on-phones' : ''
+}

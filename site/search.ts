@@ -1,0 +1,32 @@
+/** The search, which runs in the browser. VitePress sends these functions there as text, so they use no outer names. */
+
+import type { DefaultTheme } from 'vitepress'
+
+/** Drops the small words of a question, and the endings of the others: "retries" finds "retry". */
+function processTerm(term: string): string | undefined {
+  const word = term.toLowerCase()
+  const small = /^(an?|and|are|be|can|do|does|for|how|i|if|in|is|it|my|of|on|or|should|the|to|what|when|why|with)$/
+  if (small.test(word)) return undefined
+  return word.replace(/(?<=.{3})(ies|ied|ing|ed|es|e|y|(?<!s)s)$/, '').replace(/([gnpt])\1$/, '$1')
+}
+
+export const SEARCH: DefaultTheme.LocalSearchOptions = {
+  detailedView: true,
+  miniSearch: {
+    options: { processTerm, tokenize: (text) => text.split(/[^\p{L}\p{N}_]+/u) },
+    searchOptions: {
+      fuzzy: (term) => (term.length > 6 ? 1 : 0),
+      prefix: (term, at, terms) => term.length > 3 || at === terms.length - 1,
+      boost: { title: 4, titles: 2, text: 1.5 },
+      boostDocument: (id: string) => (id.includes('/guide/') ? 2 : id.includes('/api/') ? 0.6 : 1),
+    },
+  },
+  _render(text, env, markdown) {
+    const path = env.relativePath
+    if (!/^(guide|reference|examples)\/|security/.test(path) || /^(guide|reference)\/index|acceptance/.test(path))
+      return ''
+    // These headings recur on many pages, and would only crowd the results.
+    const content = text.replace(/^## Next steps.*/ms, '').replace(/^#+ (.*Parameters|Returns|Throws|Examples?)$/gm, '')
+    return markdown.render(content.replace(/^```\w+/gm, '```text'), env)
+  },
+}
