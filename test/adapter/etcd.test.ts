@@ -77,7 +77,7 @@ describe.skipIf(!hasEtcd)('the etcd driver with the least rights (these tests ar
     server.control('user', 'add', 'root:secret')
     server.control('user', 'grant-role', 'root', 'root')
     server.control('user', 'add', 'app', '--new-user-password', ODD_PASSWORD)
-    const lines = blocks('docs/guide/engines/etcd.md', 'text').join('').trim().split('\n')
+    const lines = blocks('docs/reference/engines/etcd.md', 'text').join('').trim().split('\n')
     for (const line of lines) server.control(...line.split(' ').slice(1))
     server.control('auth', 'enable')
     driver = etcd(server.address, login)

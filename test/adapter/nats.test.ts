@@ -22,8 +22,8 @@ describe.skipIf(!hasNats)('the NATS driver (these tests are skipped without nats
   const connect = (): NatsDriver =>
     nats(server.address, { monitor: server.monitor, username: 'app', password: 'secret' })
   beforeAll(async () => {
-    // The suite runs with the least rights that the guide lists.
-    server = await NatsServer.start({ lines: blocks('docs/guide/engines/nats.md', 'text') })
+    // The suite runs with the least rights that the reference lists.
+    server = await NatsServer.start({ lines: blocks('docs/reference/engines/nats.md', 'text') })
     driver = connect()
   })
   afterAll(async () => {

@@ -1,4 +1,4 @@
-/** Runs the program of a guide page about an engine, on the engine that a test has started. */
+/** Runs the program of a page about an engine, on the engine that a test has started. */
 
 import { compileProgram } from '../../scripts/examples/compile.mjs'
 import { blocks } from '../guide/blocks.ts'
@@ -12,11 +12,15 @@ export interface PageProgram {
   readonly end?: string
 }
 
-/** Runs all code blocks of `docs/guide/engines/NAME.md` as one program, until it prints something. Returns this output. */
+/**
+ * Runs all code blocks of the guide `name` and of its reference page as one program, until it prints something. Returns
+ * this output.
+ */
 export async function outputOfPage(name: string, { addresses, begin = '', end = '' }: PageProgram): Promise<string> {
+  const samples = ['guide', 'reference'].flatMap((part) => blocks(`docs/${part}/engines/${name}.md`, 'ts'))
   const source = Object.entries(addresses).reduce(
     (program, [usual, present]) => program.replaceAll(usual, present),
-    [begin, ...blocks(`docs/guide/engines/${name}.md`, 'ts'), end].join('\n'),
+    [begin, ...samples, end].join('\n'),
   )
   const program = new OsProcess(process.execPath, [compileProgram(`page-${name}`, source)])
   await program.says('\n')

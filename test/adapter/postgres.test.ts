@@ -1,14 +1,18 @@
 import { execFile } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { compileExample } from '../../scripts/examples/compile.mjs'
 import { type PostgresDriver, postgres } from '../../src/adapter/postgres/postgres.ts'
 import { defineQueue, open, type TroupeError } from '../../src/entry/index.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { OUTPUT } from '../examples/output.ts'
-import { endAll } from '../process/os-process.ts'
+import { endAll, freePorts } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
+import { newAuthority } from '../unit/platform/network/certificate-files.ts'
 import { conform } from './conform.ts'
 import { outputOfPage } from './page.ts'
 import { Pgbouncer } from './pgbouncer.ts'
@@ -51,7 +55,9 @@ describe.skipIf(!isHere)('the driver for PostgreSQL (these tests are skipped wit
 
   test('the program of the guide page about PostgreSQL runs', async () => {
     const addresses = { 'postgres://app@127.0.0.1:5432/shop': address() }
-    expect(await outputOfPage('postgres', { addresses, end: 'console.log(await orders.purge())' })).toBe('1\n')
+    expect(await outputOfPage('postgres', { addresses: { ...addresses, "'orders'": "'first-orders'" } })).toBe(
+      'shipping order 7\n',
+    )
     const output = await outputOfPage('postgres-transactions', {
       addresses,
       begin: `
@@ -64,6 +70,40 @@ describe.skipIf(!isHere)('the driver for PostgreSQL (these tests are skipped wit
         console.log('both orders are shipped')`,
     })
     expect(output).toBe('both orders are shipped\n')
+  })
+
+  test('the program of the guide page about hosting runs', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-hosting-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    writeFileSync(join(folder, 'global-bundle.pem'), newAuthority('RDS').certificate)
+    const output = await outputOfPage('postgres-hosting', {
+      addresses: {
+        'postgres://app:secret@db.example.com/shop?sslmode=require': address(),
+        'db1.internal,db2.internal': `${new URL(address()).host},${new URL(address()).host}`,
+        'shop.c1.eu-west-1.rds.amazonaws.com': new URL(address()).host,
+      },
+      begin: `process.chdir(${JSON.stringify(folder)})`,
+      end: 'console.log((await troupe.health()).isWritable)',
+    })
+    expect(output).toBe('true\n')
+    expect(readFileSync(join(folder, 'troupe.sql'), 'utf8')).toContain('GRANT')
+  })
+
+  test('the program of the guide page about tools serves HTTP', async () => {
+    const [port] = await freePorts(1)
+    const output = await outputOfPage('tools', {
+      addresses: { 'postgres://app@127.0.0.1:5432/shop': address(), '127.0.0.1:7480': `127.0.0.1:${port}` },
+      end: `console.log((await fetch('http://127.0.0.1:${port}/ready')).status)`,
+    })
+    expect(output).toBe('200\n')
+  })
+
+  test('the program of the guide page about migration runs', async () => {
+    const output = await outputOfPage('migrate', {
+      addresses: { 'postgres://app@db/shop': address() },
+      end: 'console.log((await troupe.health()).isWritable)',
+    })
+    expect(output).toBe('true\n')
   })
 
   test('the example for orders runs on PostgreSQL with one changed line', async () => {

@@ -337,7 +337,7 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
   })
 
   test('a user with the rights of the guide and an odd password can use queues, retries, topics and groups', async () => {
-    const [, pattern] = /'(.*)'/.exec(blocks('docs/guide/engines/rabbitmq.md', 'text').join('')) ?? []
+    const [, pattern] = /'(.*)'/.exec(blocks('docs/reference/engines/rabbitmq.md', 'text').join('')) ?? []
     server.control('add_user', 'least', ODD_PASSWORD)
     server.control('set_permissions', 'least', ...Array.from({ length: 3 }, () => pattern ?? ''))
     const login = `least:${encodeURIComponent(ODD_PASSWORD)}`

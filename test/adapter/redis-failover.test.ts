@@ -107,7 +107,7 @@ describe.skipIf(!hasRedis)('Redis Cluster (these tests are skipped without Redis
     // One of two primaries stops serving when it has missed the other for this time.
     const timeoutFlag = ['--cluster-node-timeout', `${LONG_TIMEOUT.timeout}`]
     const node = await started(RedisServer.start(...words, ...timeoutFlag, '--cluster-announce-ip', '127.0.0.1'))
-    node.control(...blocks('docs/guide/engines/redis.md', 'text').join(' ').split(/\s+/).filter(Boolean))
+    node.control(...blocks('docs/reference/engines/redis.md', 'text').join(' ').split(/\s+/).filter(Boolean))
     return node
   }
 

@@ -31,8 +31,8 @@ describe.skipIf(!hasRedis)('the driver for Redis (these tests are skipped withou
   const connect = (): RedisDriver => redis(server.address, { username: 'app', password: 'secret' })
   beforeAll(async () => {
     server = await RedisServer.start()
-    // The suite runs with the least rights that the guide lists.
-    server.control(...blocks('docs/guide/engines/redis.md', 'text').join(' ').split(/\s+/).filter(Boolean))
+    // The suite runs with the least rights that the reference lists.
+    server.control(...blocks('docs/reference/engines/redis.md', 'text').join(' ').split(/\s+/).filter(Boolean))
     driver = connect()
   })
   afterAll(async () => {

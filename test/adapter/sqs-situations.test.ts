@@ -62,7 +62,7 @@ test('messages that are sent to SQS in one turn of the event loop leave in batch
 test('with `create: false`, the actions that the guide lists for the queue and its dead letters are enough', async () => {
   const definition = own({ order: 'none', retry: () => 'reject' })
   await (await connect()).queue(definition).send('bad')
-  const [{ Action }] = JSON.parse(blocks('docs/guide/engines/sqs.md', 'json').join('')).Statement
+  const [{ Action }] = JSON.parse(blocks('docs/reference/engines/sqs.md', 'json').join('')).Statement
   const names = [definition.name, `${definition.name}-dead`]
   proxy.rule = async (action, fields, forward) => {
     const { QueueName, QueueUrl = '' } = fields

@@ -13,7 +13,12 @@ export const ENGINES: Pages = {
     needs: 'nats',
   },
   'docs/guide/engines/kafka.md': { isOnlyCompiled: true },
-  'docs/guide/engines/postgres-hosting.md': { isOnlyCompiled: true },
+  'docs/reference/engines/kafka.md': { isOnlyCompiled: true },
+  'docs/guide/engines/postgres-hosting.md': {
+    reader: 'declare const signer: { getAuthToken(): Promise<string> }',
+    isOnlyCompiled: true,
+  },
+  'docs/guide/engines/migrate.md': { isOnlyCompiled: true },
   'docs/guide/engines/combine.md': { isOnlyCompiled: true },
   'docs/guide/engines/postgres-transactions.md': { isOnlyCompiled: true },
   'docs/guide/engines/postgres.md': { isOnlyCompiled: true },

@@ -1,6 +1,11 @@
 import { expect } from 'vitest'
 import { CLOSE, type Pages, WAIT } from './page.ts'
 
+/** Code that waits until a queue has at most `count` unfinished messages. */
+function untilLeft(queue: string, count: number): string {
+  return `while (await ${queue}.stats().then((has) => has.waiting + has.delayed + has.leased > ${count})) ${WAIT}`
+}
+
 export const MESSAGES: Pages = {
   'docs/guide/messages/threads.md': {
     reader: `
@@ -16,45 +21,33 @@ export const MESSAGES: Pages = {
     prints: ['welcome for ann@example.org'],
   },
   'docs/guide/messages/queues.md': {
-    reader: `
-      const delivered: string[] = []
-      async function deliver({ to }: { to: string }, _: { signal: AbortSignal }) { delivered.push(to) }`,
-    end: `
-      while (delivered.length < 2) ${WAIT}
-      console.log(delivered.sort().join(', '))
-      await worker.drain()
-      ${CLOSE}`,
-    prints: ['ann@example.org, eve'],
+    end: `${untilLeft('emails', 2)}; await worker.drain(); ${CLOSE}`,
+    // The priority of the second message may let it overtake the first.
+    prints: Array(2).fill(expect.stringMatching(/^sending to (ann@example.org|eve)$/)),
   },
   'docs/guide/messages/flows.md': {
-    reader: `
-      const bound: unknown[] = []
-      function bind(pages: readonly unknown[]) { bound.push(...pages) }`,
-    end: `
-      while (bound.length < 3) ${WAIT}
-      console.log(bound.join(', '), 'and', total)
-      ${CLOSE}`,
-    prints: ['page 1, page 2, page 3 and 42'],
+    end: `${untilLeft('books', 0)}; ${CLOSE}`,
+    prints: ['42', "[ 'page 1', 'page 2', 'page 3' ]"],
   },
-  'docs/guide/messages/history.md': {
-    reader: "async function deliver(to: string) { return 'sent to ' + to }",
-    end: CLOSE,
-    prints: ['the worker says: sent to ann@example.org'],
+  'docs/guide/messages/history.md': { end: CLOSE, prints: ['sent to ann@example.org'] },
+  'docs/guide/messages/retries.md': {
+    end: `${untilLeft('hooks', 0)}; ${CLOSE}`,
+    prints: ['ping succeeded in attempt 3'],
   },
-  'docs/guide/messages/retries.md': { end: CLOSE, prints: ['0 of 0, 0 moved'] },
   'docs/guide/messages/schedules.md': {
-    reader: 'async function report(_: { kind: string }, __: number | undefined) {}',
+    reader: 'async function writeReport(_: string, __: number | undefined) {}',
     end: `console.log((await troupe.schedules.list()).map(({ id }) => id).join(', ')); ${CLOSE}`,
     prints: [
-      ...['beat', 'closing', 'new-year', 'nightly', 'payroll', 'quarter'].map((id) =>
+      ...['closing', 'nightly', 'payroll', 'summary', 'sync'].map((id) =>
         expect.stringMatching(new RegExp(`^${id} \\d+`)),
       ),
-      'beat, closing, nightly, payroll, quarter, sync',
+      'nightly, payroll, summary, sync',
     ],
   },
-  'docs/guide/messages/topics.md': {
-    reader: `async function bill(value: { id: number }) { console.log('bill for', value.id) }`,
-    end: CLOSE,
-    prints: ['bill for 7', '90'],
-  },
+  'docs/guide/messages/topics.md': { end: CLOSE, prints: ['bill for 7', 'customer-9 { id: 7 }', '90'] },
+  'docs/reference/messages/flows.md': { end: CLOSE },
+  'docs/reference/messages/queues.md': { end: CLOSE },
+  'docs/reference/messages/retries.md': { end: CLOSE, prints: ['0 of 0, 0 moved'] },
+  'docs/reference/messages/schedules.md': { end: `console.log(times?.length); ${CLOSE}`, prints: ['5'] },
+  'docs/reference/messages/topics.md': { end: CLOSE },
 }
