@@ -69,7 +69,7 @@ export default {
     ),
     forbid(
       'node-modules-only-in-platform',
-      'Only platform/, adapters and the processes of tool/ may import Node modules, so that the rest runs in the simulation.',
+      'Only platform/, adapters, integrations, entry/testing/ and the processes of tool/ may import Node modules, so that the rest runs in the simulation.',
       { path: '^src/', pathNot: WITH_NODE },
       { dependencyTypes: ['core'] },
     ),

@@ -53,7 +53,7 @@ async function serve({ address, password, schema, port }: PostgresRenewerData): 
   if (typeof password === 'object') password.close()
 }
 
-/** Renews all delegated rows of a table if one is late. The program's places in lines then expire: it could not take a lock. */
+/** Renews all rows of a table if one is late. The program's places in lines then expire: it could not take a lock. */
 async function renewLate(
   database: Database,
   delegated: Map<DelegatedRow, SharedRenewals>,

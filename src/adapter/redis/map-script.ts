@@ -276,7 +276,7 @@ local stored, ending = live(given[1])
 return ending and { stored, ttlOf(ending) } or stored or false`)}
 return answers`,
 
-  /** Removes the keys that have expired first. Returns the milliseconds until the next expiry, or nothing if there is none. */
+  /** Removes the keys that have expired first. Returns the milliseconds until the next expiry, if there is one. */
   expire: `${WRITING}
 dropNotes(${REMOVAL_KEYS})
 local due = call('ZRANGEBYSCORE', ends, '-inf', whole(now), 'LIMIT', 0, ${REMOVAL_KEYS})

@@ -97,7 +97,7 @@ export class RangeLayout implements WatchLayout {
     return partsOf(this.#ranges(), selection).map((part) => ({ map, ...boundsOf(map, part), shard: part.shard }))
   }
 
-  /** Cuts the checkpoints at both ends of these keys. Returns the index of their first checkpoint, and that after their last. */
+  /** Cuts the checkpoints at both ends of these keys. Returns the index of the first, and that after the last. */
   #span({ from, until }: Selection): readonly [number, number] {
     return [this.#cut(from), until === '' ? this.#checkpoints.length : this.#cut(until)]
   }

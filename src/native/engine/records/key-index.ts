@@ -23,7 +23,7 @@ export interface IndexPosition {
 export interface SavedLeaf {
   readonly low: Uint8Array
   readonly skip: number
-  /** The hint and the number of each record. */
+  /** The abbreviation and the number of each record. */
   readonly words: Int32Array
 }
 
@@ -31,9 +31,9 @@ export interface SavedLeaf {
  * The index has sorted leaves below a sorted root: two binary searches find a key, and a change moves only one short
  * array.
  *
- * Each record has a hint: the first four bytes of its key after the prefix that all keys of its leaf share (prefix
- * truncation, Bayer and Unterauer 1977). Hints lie together in memory and are compared first. Keys are spread over the
- * memory, and are read only if hints are equal.
+ * Each record has an abbreviation: the first four bytes of its key after the prefix that all keys of its leaf share
+ * (prefix truncation, Bayer and Unterauer 1977). Abbreviations lie together in memory and are compared first. Keys are
+ * spread over the memory, and are read only if abbreviations are equal.
  *
  * A new record waits until somebody asks for the order, or until many wait. Inserting them together, in order, costs
  * half as much as inserting each alone, because each leaf is loaded into the cache once.
@@ -44,7 +44,7 @@ export interface SavedLeaf {
 export class KeyIndex {
   readonly #keyOf: KeyOf
   readonly #leaves: Leaf[] = [new Leaf(new Uint8Array(0))]
-  readonly #root: RootHints = new RootHints()
+  readonly #root: RootAbbreviations = new RootAbbreviations()
   /** Records that were added and are not inserted into a leaf yet. */
   readonly #arrivals: RecordNumber[] = []
   #size = 0
@@ -242,7 +242,7 @@ export class KeyIndex {
         leaf = right
       }
     }
-    leaf.insert(slot, record, hintOf(key, leaf.skip))
+    leaf.insert(slot, record, abbreviationOf(key, leaf.skip))
     this.#version++
   }
 
@@ -258,13 +258,14 @@ export class KeyIndex {
 
   /** Finds the first slot of a leaf whose key is not below `key`. */
   #slotOf(leaf: Leaf, key: Span): number {
-    const hint = hintOf(key, leaf.skip)
+    const abbreviation = abbreviationOf(key, leaf.skip)
     let low = 0
     let high = leaf.count
     while (low < high) {
       const middle = (low + high) >>> 1
-      const other = leaf.hint(middle)
-      const isBelow = other === hint ? compareSpans(this.#keyOf(leaf.record(middle)), key) < 0 : other < hint
+      const other = leaf.abbreviation(middle)
+      const isBelow =
+        other === abbreviation ? compareSpans(this.#keyOf(leaf.record(middle)), key) < 0 : other < abbreviation
       if (isBelow) low = middle + 1
       else high = middle
     }
@@ -302,7 +303,7 @@ export class KeyIndex {
     this.#refit(Math.max(at - 1, 0))
   }
 
-  /** Computes the hints of a leaf again if its bounds have moved, and now share a longer or a shorter prefix. */
+  /** Computes the abbreviations of a leaf again if its bounds have moved, and now share a longer or a shorter prefix. */
   #refit(at: number): void {
     const leaf = this.#leaf(at)
     const next = this.#leaves[at + 1]
@@ -310,7 +311,7 @@ export class KeyIndex {
     if (leaf.skip === common) return
     leaf.skip = common
     for (let slot = 0; slot < leaf.count; slot++) {
-      leaf.setHint(slot, hintOf(this.#keyOf(leaf.record(slot)), common))
+      leaf.setAbbreviation(slot, abbreviationOf(this.#keyOf(leaf.record(slot)), common))
     }
   }
 
@@ -332,12 +333,12 @@ class Leaf {
    * before.
    */
   low: Uint8Array
-  /** How many first bytes of each key are left out of the hints: all keys that fit into this leaf share them. */
+  /** How many first bytes of each key are left out of the abbreviations: all keys that fit into this leaf share them. */
   skip = 0
   count = 0
   /**
-   * The hint and the record of each slot. Both share one array, because an array has a few hundred bytes of overhead. It
-   * gets room for more at the next insert, which never comes if keys ascend.
+   * The abbreviation and the record of each slot. Both share one array, because an array has a few hundred bytes of
+   * overhead. It gets room for more at the next insert, which never comes if keys ascend.
    */
   #words: Int32Array = NO_WORDS
 
@@ -349,18 +350,18 @@ class Leaf {
     return this.#words[2 * slot + 1] ?? NONE
   }
 
-  hint(slot: number): number {
+  abbreviation(slot: number): number {
     return this.#words[2 * slot] ?? 0
   }
 
-  setHint(slot: number, hint: number): void {
-    this.#words[2 * slot] = hint
+  setAbbreviation(slot: number, abbreviation: number): void {
+    this.#words[2 * slot] = abbreviation
   }
 
-  insert(slot: number, record: RecordNumber, hint: number): void {
+  insert(slot: number, record: RecordNumber, abbreviation: number): void {
     if (2 * this.count === this.#words.length) this.#grow()
     if (slot < this.count) this.#words.copyWithin(2 * slot + 2, 2 * slot, 2 * this.count)
-    this.#words[2 * slot] = hint
+    this.#words[2 * slot] = abbreviation
     this.#words[2 * slot + 1] = record
     this.count++
   }
@@ -374,7 +375,7 @@ class Leaf {
     return this.#words.subarray(2 * slot, 2 * this.count)
   }
 
-  /** Gives an empty leaf these hints and records. */
+  /** Gives an empty leaf these abbreviations and records. */
   fill(words: Int32Array): void {
     this.#words = words.slice()
     this.count = words.length / 2
@@ -397,13 +398,13 @@ class Leaf {
 }
 
 /**
- * The root of the index. It has a *hint* for each leaf: some bytes of its `low` as a number. A search compares hints,
- * and reads few leaves.
+ * The root of the index. It has an *abbreviation* for each leaf: some bytes of its `low` as a number. A search compares
+ * abbreviations, and reads few leaves.
  *
  * Invariant: the `low` of every leaf but the first begins with `#prefix`. That of the first is empty.
  */
-class RootHints {
-  #hints: Float64Array = new Float64Array(16)
+class RootAbbreviations {
+  #abbreviations: Float64Array = new Float64Array(16)
   #count = 1
   #prefix: Span = spanOf(new Uint8Array(0))
 
@@ -414,44 +415,44 @@ class RootHints {
     const skip = this.#prefix.end
     const common = commonLength(this.#prefix, key)
     if (common < skip) return compareSpans(key, this.#prefix) < 0 ? 0 : last
-    const hint = longHintOf(key, skip)
+    const abbreviation = longAbbreviationOf(key, skip)
     let low = 0
     let high = last
     while (low < high) {
       const middle = (low + high + 1) >>> 1
       const at = (middle * step) | 0
-      const other = this.#hints[at] ?? 0
-      const isAbove = other === hint ? compareSpans(spanOf(lowOf(leaves, at)), key) > 0 : other > hint
+      const other = this.#abbreviations[at] ?? 0
+      const isAbove = other === abbreviation ? compareSpans(spanOf(lowOf(leaves, at)), key) > 0 : other > abbreviation
       if (isAbove) high = middle - 1
       else low = middle
     }
     return low
   }
 
-  /** Adds the hint of a new leaf, by which searches find the leaf, at this place in `leaves`. */
+  /** Adds the abbreviation of a new leaf, by which searches find the leaf, at this place in `leaves`. */
   insert(at: number, leaves: readonly Leaf[]): void {
-    if (this.#count === this.#hints.length) {
-      const hints = new Float64Array(2 * this.#count)
-      hints.set(this.#hints)
-      this.#hints = hints
+    if (this.#count === this.#abbreviations.length) {
+      const abbreviations = new Float64Array(2 * this.#count)
+      abbreviations.set(this.#abbreviations)
+      this.#abbreviations = abbreviations
     }
-    this.#hints.copyWithin(at + 1, at, this.#count)
+    this.#abbreviations.copyWithin(at + 1, at, this.#count)
     this.#count++
     const low = spanOf(lowOf(leaves, at))
     const common = this.#count === 2 ? low.end : commonLength(this.#prefix, low)
-    if (this.#count > 2 && common === this.#prefix.end) this.#hints[at] = longHintOf(low, common)
+    if (this.#count > 2 && common === this.#prefix.end) this.#abbreviations[at] = longAbbreviationOf(low, common)
     else this.#shorten(spanOf(low.bytes.slice(0, common)), leaves)
   }
 
   remove(at: number): void {
-    this.#hints.copyWithin(at, at + 1, this.#count)
+    this.#abbreviations.copyWithin(at, at + 1, this.#count)
     this.#count--
   }
 
   #shorten(prefix: Span, leaves: readonly Leaf[]): void {
     this.#prefix = prefix
     for (let at = 1; at < leaves.length; at++) {
-      this.#hints[at] = longHintOf(spanOf(lowOf(leaves, at)), prefix.end)
+      this.#abbreviations[at] = longAbbreviationOf(spanOf(lowOf(leaves, at)), prefix.end)
     }
   }
 }
@@ -461,12 +462,12 @@ function lowOf(leaves: readonly Leaf[], at: number): Uint8Array {
 }
 
 /** Returns the four bytes of a key after the first `skip`, as a signed word that compares like them. */
-function hintOf(key: Span, skip: number): number {
+function abbreviationOf(key: Span, skip: number): number {
   return wordOf(key, skip) ^ 0x8000_0000
 }
 
-/** Like `hintOf`, with six bytes: the bounds of all leaves differ in more bytes than the keys of one. */
-function longHintOf(key: Span, skip: number): number {
+/** Like `abbreviationOf`, with six bytes: the bounds of all leaves differ in more bytes than the keys of one. */
+function longAbbreviationOf(key: Span, skip: number): number {
   return wordOf(key, skip) * 65_536 + (wordOf(key, skip + 4) >>> 16)
 }
 

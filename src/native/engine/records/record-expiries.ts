@@ -5,7 +5,10 @@ import { type ExpiryTime, NO_EXPIRY } from '../../format/command/key.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 import { Rows } from './rows.ts'
 
-/** The words of a row. `expiresAt` (a double) and `position` belong to the record with the row's number, `heap` to that position. */
+/**
+ * The words of a row. `expiresAt` (a double) and `position` belong to the record with the row's number, `heap` to that
+ * position.
+ */
 const FIELD = { expiresAt: 0, position: 2, heap: 3 } as const
 const ROW_WORDS = 4
 

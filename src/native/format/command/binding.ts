@@ -6,9 +6,9 @@ import { anonymousCommand, COMMAND, encodeDelete } from './command.ts'
 import type { Part } from './transaction.ts'
 
 /**
- * A lease lives in a hash shard, its *home*. A *follow-up* is a command that a shard's leader repeats until another shard
- * has executed it: a range shard has follow-ups that `bind`, and a home has follow-ups that delete. All kinds need level 4, and
- * need no session.
+ * A lease lives in a hash shard, its *home*. A *follow-up* is a command that a shard's leader repeats until another
+ * shard has executed it: a range shard has follow-ups that `bind`, and a home has follow-ups that delete. All kinds
+ * need level 4, and need no session.
  *
  * - `leased` (only a part, right after a `set`) `[binding]` stores the follow-up that binds the key with its new revision. It
  *   keeps the status and the number of the `set`. `full`: the shard has too many follow-ups.

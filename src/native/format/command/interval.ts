@@ -181,7 +181,8 @@ export interface CopiedRecord {
 }
 
 /**
- * Writes `[map text, key blob, revision u53, value blob]`. If the key expires, an empty text and `[expiresAt u53]` come first.
+ * Writes `[map text, key blob, revision u53, value blob]`. If the key expires, an empty text and `[expiresAt u53]` come
+ * first.
  */
 export function writeRecord(writer: ByteWriter, { map, key, revision, value, expiresAt }: CopiedRecord): void {
   if (expiresAt !== NO_EXPIRY || map === '') {

@@ -41,7 +41,7 @@ export interface MembersPorts
     standsAside(peer?: NodeId): boolean
     isCrowdedOut(peer: NodeId): boolean
   }
-  readonly placement: { readonly hub: NodeId | undefined; preferred(group: GroupId): NodeId | undefined }
+  readonly leaderPlacement: { readonly hub: NodeId | undefined; preferred(group: GroupId): NodeId | undefined }
   readonly leaders: RangeChangesPorts['leaders'] & {
     leaderOf(group: GroupId): NodeId | undefined
     handOverMeta(): void
@@ -227,13 +227,13 @@ export class Members {
   }
 
   #changeLeaders(change: LeaderChange, { meta, shardMap }: Leading): MemberProgress {
-    const { self, isAlive, leaderOf, leaders, placement, readiness } = this.#ports
+    const { self, isAlive, leaderOf, leaders, leaderPlacement, readiness } = this.#ports
     const node = 'node' in change ? change.node : undefined
     for (const name of [node, change.to]) this.#checkMember(name)
     const moved = withLeaders(shardMap, change, { isAlive, leaderOf })
     const heir = meta.core.configuration.incoming.find((voter) => voter === change.to && voter !== node)
     // The leader of the meta group is the hub, so the heir of a hub first takes that group.
-    if (node !== undefined && placement.hub === node && heir !== undefined && readiness.isReady(heir)) {
+    if (node !== undefined && leaderPlacement.hub === node && heir !== undefined && readiness.isReady(heir)) {
       meta.submit({ type: 'transfer', to: heir })
       return { isDone: false, replicas: shardMap.groups.length }
     }
@@ -242,7 +242,7 @@ export class Members {
     if (next !== undefined) proposeShardMap(meta, next)
     const isNextHub = heir === self && shardMap.groups.some(({ leader }) => leader === self)
     const left = shardMap.groups.filter(({ group }) => {
-      const isAwaited = isNextHub && placement.preferred(group) === placement.hub
+      const isAwaited = isNextHub && leaderPlacement.preferred(group) === leaderPlacement.hub
       if (!('shard' in change)) return isAwaited ? leaderOf(group) !== self : leaderOf(group) === node
       return group === ownerOf(shardMap, change.shard) && leaderOf(group) !== change.to
     })

@@ -224,8 +224,8 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   )
   const introductions = new Introductions(context, { manifest, transport, groups })
   const readiness = new Readiness(transport)
-  const placement = new LeaderPlacement(context, { groups, transport })
-  const leaders = new Leaders(groups, { liveness, readiness, placement }, settings.node)
+  const leaderPlacement = new LeaderPlacement(context, { groups, transport })
+  const leaders = new Leaders(groups, { liveness, readiness, leaderPlacement }, settings.node)
   const requests = new OwnRequests(context, transport, leaders)
   const core = { manifest, transport, liveness, majority, groups, introductions, readiness, leaders, requests }
 
@@ -236,16 +236,16 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const rounds = new ReadRounds(context, core)
   const health = new Health(context, core)
   const recovery = new NodeRecovery(context, { ...core, leaderless })
-  const announcer = new Announcer(context, { ...core, placement, disk, leaderless })
+  const announcer = new Announcer(context, { ...core, leaderPlacement, disk, leaderless })
   const replicas = new Replicas(context, { ...core, disk, announcer })
-  const members = new Members({ ...settings, ...ports, ...core, placement, copies })
+  const members = new Members({ ...settings, ...ports, ...core, leaderPlacement, copies })
   const stop = new OrderlyStop(context, { ...core, members, leaderless })
   const inspection = new Inspection(context, { ...core, survivor: new Survivor(context, { ...core, leaderless }) })
-  const router = new NodeRouter(context, { ...core, settings, placement, disk, leaderless, members, inspection })
+  const router = new NodeRouter(context, { ...core, settings, leaderPlacement, disk, leaderless, members, inspection })
 
   // The parts hear of each event in this order. So the replicas learn of a peer when all other parts know of it.
   context.add([transport, introductions, readiness, health, router, storage, comparisons])
-  context.add([recovery, placement, announcer, members, leaderless, rounds, replicas])
+  context.add([recovery, leaderPlacement, announcer, members, leaderless, rounds, replicas])
 
   return { ...core, storage, leaderless, recovery, members, stop, inspection, rounds, router }
 }

@@ -23,7 +23,7 @@ interface AnnouncerParts {
   readonly transport: Transport
   readonly groups: Groups
   readonly readiness: Readiness
-  readonly placement: LeaderPlacement
+  readonly leaderPlacement: LeaderPlacement
   readonly leaders: Leaders
   readonly leaderless: { keepsData(): boolean; readonly isBehind: boolean }
   readonly disk: { isBehind(): boolean }
@@ -79,7 +79,7 @@ export class Announcer implements NodePart {
   /** Reports this node's readiness, and moves leaderships. Returns true if this must be done again soon. */
   rebalance(reviewed?: readonly Group[]): boolean {
     const { host, settings, ports } = this.#context
-    const { groups, readiness, placement, leaders, leaderless, disk } = this.#parts
+    const { groups, readiness, leaderPlacement, leaders, leaderless, disk } = this.#parts
     const isDiskWell = !this.#context.isDiskFull && !host.hasStalled(settings.timing.electionTimeoutMs)
     const isBehind = disk.isBehind() || leaderless.isBehind
     this.#hasArrived ||= groups.shardMap !== undefined && !groups.hasNew
@@ -92,7 +92,7 @@ export class Announcer implements NodePart {
       meta: groups.meta,
       shardMap: groups.shardMap,
     })
-    return leaders.review(ports.clock.now(), isDiskWell, placement.choose() ? undefined : reviewed)
+    return leaders.review(ports.clock.now(), isDiskWell, leaderPlacement.choose() ? undefined : reviewed)
   }
 
   #send(led: readonly Led[], to: Iterable<NodeId>): void {

@@ -40,7 +40,7 @@ export interface Led {
 
 /** The peers as this node sees them: whether they are alive, whether they are ready, and which should lead. */
 interface Peers {
-  readonly placement: Pick<LeaderPlacement, 'hub' | 'isInDoubt' | 'preferred'>
+  readonly leaderPlacement: Pick<LeaderPlacement, 'hub' | 'isInDoubt' | 'preferred'>
   readonly liveness: NodeLiveness
   readonly readiness: Readiness
 }
@@ -49,7 +49,7 @@ export class Leaders {
   readonly #groups: Groups
   readonly #liveness: NodeLiveness
   readonly #readiness: Readiness
-  readonly #placement: Peers['placement']
+  readonly #leaderPlacement: Peers['leaderPlacement']
   readonly #self: NodeId
   readonly #hints = new Map<GroupId, NodeId>()
   /** The latest terms for which a leader has announced itself. */
@@ -68,8 +68,8 @@ export class Leaders {
   /** Whether this node is about to stop, so that only `handOver` moves its leaderships. */
   isDraining = false
 
-  constructor(groups: Groups, { liveness, readiness, placement }: Peers, self: NodeId) {
-    this.#placement = placement
+  constructor(groups: Groups, { liveness, readiness, leaderPlacement }: Peers, self: NodeId) {
+    this.#leaderPlacement = leaderPlacement
     this.#groups = groups
     this.#liveness = liveness
     this.#readiness = readiness
@@ -177,7 +177,7 @@ export class Leaders {
     for (const node of this.#readySince.keys()) if (!ready.includes(node)) this.#readySince.delete(node)
     for (const node of ready) if (!this.#readySince.has(node)) this.#readySince.set(node, now)
     for (const group of isDiskWell ? reviewed : this.#groups.all.values()) {
-      const preferred = this.#placement.preferred(group.id)
+      const preferred = this.#leaderPlacement.preferred(group.id)
       if (!group.isLeader) this.#forget(group)
       else if (isDiskWell && group.isLoaded) isUnsettled = this.#returnLeadership(group, preferred, now) || isUnsettled
       else isUnsettled = this.#stepAside(group) || isUnsettled
@@ -239,7 +239,7 @@ export class Leaders {
   #returnLeadership(group: Group, preferred: NodeId | undefined, now: Millis): boolean {
     const ledSince = this.#ledSince.get(group.id) ?? now
     this.#ledSince.set(group.id, ledSince)
-    if (this.isDraining || this.#placement.isInDoubt || preferred === undefined || preferred === this.#self)
+    if (this.isDraining || this.#leaderPlacement.isInDoubt || preferred === undefined || preferred === this.#self)
       return false
     // Any replica can lead the meta group just as well, so it stays where it is.
     if (group.id === META_GROUP || now < (this.#askAgainAt.get(group.id) ?? 0)) return false
@@ -287,7 +287,7 @@ export class Leaders {
     const asked = this.#asked.get(group.id)
     const rank = (node: NodeId): number => (this.#readiness.isReady(node) ? 2 : 0) + (node === asked ? 0 : 1)
     const peers = votersOf(group).filter(({ node }) => this.#liveness.isConnected(node))
-    const { hub } = this.#placement
+    const { hub } = this.#leaderPlacement
     const order = (one: PeerProgress, other: PeerProgress): number => {
       if (hub === undefined || !isNear(one, group) || !isNear(other, group)) return other.match - one.match
       return one.node === hub || (other.node !== hub && one.node < other.node) ? -1 : 1

@@ -50,7 +50,7 @@ const TOO_LARGE = refusal(
 interface RouterParts extends NodeView {
   readonly majority: MajorityClock
   readonly requests: OwnRequests
-  readonly placement: LeaderPlacement
+  readonly leaderPlacement: LeaderPlacement
   readonly members: Members
   readonly inspection: Inspection
 }
@@ -419,7 +419,7 @@ export class NodeRouter implements NodePart {
     if (owner === undefined) return
     const group = this.#parts.groups.get(owner)
     const shard = group?.isLeader === true ? group.shard(request.shard) : undefined
-    if (shard !== undefined) this.#parts.placement.servedBytes += request.bytes.length
+    if (shard !== undefined) this.#parts.leaderPlacement.servedBytes += request.bytes.length
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
     else if (isCommand(request.operation)) {
       if (!this.#parts.disk.refuses(source, request, group)) group.command(shard, source, request)

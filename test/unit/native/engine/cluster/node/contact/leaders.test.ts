@@ -7,7 +7,7 @@ import { READY, Readiness } from '../../../../../../../src/native/engine/cluster
 import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
 
 const [SELF, PREFERRED, THIRD] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId]
-const placement = { hub: undefined, isInDoubt: false, preferred: () => PREFERRED }
+const leaderPlacement = { hub: undefined, isInDoubt: false, preferred: () => PREFERRED }
 
 /** A leader's replica of a group with one peer, which has a vote or only follows the log. */
 function groupWith(voters: readonly NodeId[]) {
@@ -33,7 +33,7 @@ function groupWith(voters: readonly NodeId[]) {
   const liveness = { isConnected: () => true, isInContact: () => true } as unknown as NodeLiveness
   const readiness = new Readiness({ sendFrame: () => true })
   readiness.trusted(PREFERRED, true)
-  const leaders = new Leaders(groups, { placement, liveness, readiness }, SELF)
+  const leaders = new Leaders(groups, { leaderPlacement, liveness, readiness }, SELF)
   const passMinute = (from: number): void => {
     for (let now = from; now < from + 60_000; now += 1000) leaders.review(now, true)
   }
@@ -62,7 +62,7 @@ test('after its connection to the leader of a group was cut for a while, a node 
   const liveness = { isInContact: () => false } as unknown as NodeLiveness
   const leaders = new Leaders(
     groups,
-    { placement, liveness, readiness: new Readiness({ sendFrame: () => true }) },
+    { leaderPlacement, liveness, readiness: new Readiness({ sendFrame: () => true }) },
     SELF,
   )
   const [group, led] = [7 as GroupId, [{ group: 7 as GroupId, term: 3 }]]
@@ -80,7 +80,7 @@ test('if a late answer of another replica names no leader, a node does not forge
   const liveness = { isInContact: () => true } as unknown as NodeLiveness
   const leaders = new Leaders(
     groups,
-    { placement, liveness, readiness: new Readiness({ sendFrame: () => true }) },
+    { leaderPlacement, liveness, readiness: new Readiness({ sendFrame: () => true }) },
     SELF,
   )
   const group = 7 as GroupId
