@@ -143,8 +143,8 @@ export const MAPS = [
   {
     name: 'leave revision 0 in a cursor for the keys that are not watched',
     file: 'native/client/stream/range-layout.js',
-    find: 'this.#marks[first + at] = markOf(mark.key, revision);',
-    replace: 'this.#marks[first + at] = markOf(mark.key, 0);',
+    find: 'this.#checkpoints[first + at] = checkpointOf(checkpoint.key, revision);',
+    replace: 'this.#checkpoints[first + at] = checkpointOf(checkpoint.key, 0);',
     differ: true,
     seeds: 36,
     options: ['--from', '9'],
