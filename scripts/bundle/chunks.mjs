@@ -12,7 +12,7 @@ const LATER = [
   /^api\/data\/(cache\/map-cache|hot-reload|lock\/|map\/(cached|eventual|paxos)-handle|rate-limit)/,
   /^api\/entity\/(call|definition|owner|peer)\//,
   /^api\/message\/(?!returned-values|retry|worker-problems)/,
-  /^api\/runtime\/(absent-broker|actor-parts|backup-option|conversion\/|engine-measures|members|moves|nodes|opening|relay\.|shards)/,
+  /^api\/runtime\/(absent-broker|actor-parts|backup-option|conversion\/|copy\/|engine-measures|members|moves|nodes|opening|relay\.|shards)/,
   /^api\/workflow\/(?!call\/workflows)/,
   /^base\/(calendar\/|value\/value-table)/,
   /^contract\/middleware\/combined/,

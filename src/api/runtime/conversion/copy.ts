@@ -5,15 +5,15 @@ import { isEqualSpan, spanOf } from '../../../base/binary/span.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { allEnded } from '../../../call/steps.ts'
 import type { Revision, ScannedEntry } from '../../../contract/contract.ts'
 import { checkKeyOf } from '../../data/key.ts'
 import { ENTITY_PREFIX, isSameMap, type MapIdentity, shortName } from '../../data/map/catalogue.ts'
 import { listMaps } from '../../data/map/listing.ts'
 import { decodeRecord } from '../../entity/state/record.ts'
-import { forEachEntry, type Side, type SidePorts, sideOf, type Turn } from './side.ts'
+import { batchesOf, copyKeys } from '../copy/copier.ts'
+import { BATCH_KEYS, type Side, type SidePorts, sideOf, type Turn } from './side.ts'
 
-/** The most passes that may still find keys to write. Normally the first one writes all. */
-const MOST_PASSES = 5
 const NAME_LIMIT = 128
 
 /** How far a conversion has come. */
@@ -39,8 +39,6 @@ export class Copy {
   readonly #ports: CopyPorts
   readonly #from: MapIdentity
   readonly #to: MapIdentity
-  /** Whether the present pass has written a key. */
-  #hasWritten = false
 
   constructor(ports: CopyPorts, from: MapIdentity, to: MapIdentity) {
     this.#ports = ports
@@ -52,7 +50,8 @@ export class Copy {
 
   /** Throws `INVALID_ARGUMENT` or `TOO_LARGE` for a key that the target cannot have. */
   async check(): Promise<void> {
-    await this.#pass('checking', (entry) => checkEntry(this.#to, entry, this.#ports.parts.codec))
+    for await (const batch of this.#batches('checking'))
+      for (const entry of batch) checkEntry(this.#to, entry, this.#ports.parts.codec)
   }
 
   /** Whether a conversion that has ended has moved the keys of the source. */
@@ -74,42 +73,53 @@ export class Copy {
   }
 
   /** Resolves with the number of keys, once a whole pass has found each of them in the target. */
-  async run(turn: Turn): Promise<number> {
+  run(turn: Turn): Promise<number> {
     const hasConditions = this.#to.kind !== 'eventual'
-    await this.#pass('copying', (entry) => (hasConditions ? this.#create(entry, turn) : this.#settle(entry, turn)))
-    for (let pass = 0; pass < MOST_PASSES; pass++) {
-      this.#hasWritten = false
-      const keys = await this.#pass('verifying', (entry) => this.#settle(entry, turn))
-      if (!this.#hasWritten) return keys
-    }
-    throw new TroupeError('CONFLICT', 'keys still change while they are copied: stop the programs that write them')
+    return copyKeys<ScannedEntry>({
+      batches: (phase) => this.#batches(phase),
+      write: (batch) =>
+        allEnded(batch.map((entry) => (hasConditions ? this.#create(entry, turn) : this.#settle(entry, turn)))),
+      repair: async (batch) => (await allEnded(batch.map((entry) => this.#settle(entry, turn)))).includes(true),
+      unsettled: () =>
+        new TroupeError('CONFLICT', 'keys still change while they are copied: stop the programs that write them'),
+    })
   }
 
   /** Counts the values that have lost against a later write under the other definition. */
-  countReplaced(): Promise<number> {
-    return forEachEntry(sideOf(this.#ports, { name: replacedMapOf(this.#from), kind: 'strong' }).scan(), () => {})
+  async countReplaced(): Promise<number> {
+    let keys = 0
+    for await (const _ of sideOf(this.#ports, { name: replacedMapOf(this.#from), kind: 'strong' }).scan()) keys++
+    return keys
   }
 
-  #pass(phase: ConversionProgress['phase'], work: (entry: ScannedEntry) => unknown): Promise<number> {
-    return forEachEntry(this.source.scan(), work, (keys) => this.#ports.onProgress({ phase, keys }))
+  /** Yields the keys of the source, and reports the progress after each batch. */
+  async *#batches(phase: ConversionProgress['phase']): AsyncGenerator<readonly ScannedEntry[]> {
+    let keys = 0
+    for await (const batch of batchesOf(this.source.scan(), BATCH_KEYS)) {
+      yield batch
+      keys += batch.length
+      this.#ports.onProgress({ phase, keys })
+    }
+    if (keys === 0) this.#ports.onProgress({ phase, keys })
   }
 
   /** Saves a read for the usual key, which the target does not have. */
-  async #create(entry: ScannedEntry, turn: Turn): Promise<void> {
+  async #create(entry: ScannedEntry, turn: Turn): Promise<boolean> {
     try {
-      await this.#write(entry, 0n, turn)
+      return await this.#write(entry, 0n, turn)
     } catch (error) {
       if (!isTroupeError(error, 'CONFLICT')) throw error
-      await this.#settle(entry, turn, true)
+      return this.#settle(entry, turn, true)
     }
   }
 
   /**
    * Makes sure that the target has the key. Of two values, it gets the later one, and the other one is kept aside.
+   * Resolves with true if it has written the key.
    *
    * @param isFirst whether this run has yet to write the key, so that an equal value may have another expiry
    */
-  async #settle(entry: ScannedEntry, turn: Turn, isFirst = false): Promise<void> {
+  async #settle(entry: ScannedEntry, turn: Turn, isFirst = false): Promise<boolean> {
     const found = await this.target.read(entry.key)
     if (found !== undefined) {
       // Only the revisions of strong maps follow the clock.
@@ -117,17 +127,17 @@ export class Copy {
       const lost = { map: replacedMapOf(this.#from), key: entry.key, value: (isLater ? found : entry).value }
       if (!isEqualSpan(spanOf(found.value), spanOf(entry.value)))
         await turn.commit(async () => [{ type: 'set', ...lost }])
-      else if (!isFirst) return
-      if (!isLater) return
+      else if (!isFirst) return false
+      if (!isLater) return false
     }
-    await this.#write(entry, found?.revision ?? 0n, turn)
+    return this.#write(entry, found?.revision ?? 0n, turn)
   }
 
-  async #write(entry: ScannedEntry, ifRevision: Revision, turn: Turn): Promise<void> {
+  async #write(entry: ScannedEntry, ifRevision: Revision, turn: Turn): Promise<boolean> {
     const lifetime = entry.ttl === undefined ? {} : await this.#lifetime(entry.key)
-    if (lifetime === undefined) return
+    if (lifetime === undefined) return false
     await this.target.write({ ...entry, ...lifetime }, ifRevision, turn)
-    this.#hasWritten = true
+    return true
   }
 
   /** Tells the expiry of a key so that no delay of its copy moves it. Undefined if the key has expired. */

@@ -15,9 +15,10 @@ import type {
 import type { MapIdentity, MapOpener } from '../../data/map/catalogue.ts'
 import type { HandleParts } from '../../data/map/map-handle.ts'
 import { hasCrdtValue, type KindEntry, mapOfKind } from '../../data/map/map-kind.ts'
+import { batchesOf } from '../copy/copier.ts'
 
-/** The most keys, and about the most bytes, that a conversion has under way. */
-const [BATCH_KEYS, BATCH_BYTES] = [512, 4 * 2 ** 20]
+/** The most keys that a conversion has under way. Each is a call of its own. */
+export const BATCH_KEYS = 512
 const ALL_KEYS = { from: '', until: '' }
 
 type Stored = Pick<ScannedEntry, 'value' | 'revision' | 'ttl'>
@@ -61,27 +62,6 @@ export interface SidePorts {
 
 export function sideOf(ports: SidePorts, map: MapIdentity): Side {
   return map.kind === 'strong' ? strongSide(ports, map.name) : leaderlessSide(ports, map)
-}
-
-/** Calls `work` for each entry, for many at a time, and `done` with the number of entries after each batch. */
-export async function forEachEntry(
-  entries: AsyncIterable<ScannedEntry>,
-  work: (entry: ScannedEntry) => unknown,
-  done: (keys: number) => void = () => {},
-): Promise<number> {
-  let [batch, bytes, keys] = [[] as ScannedEntry[], 0, 0]
-  const finish = async (): Promise<void> => {
-    await allEnded(batch.map(async (entry) => work(entry)))
-    keys += batch.length
-    ;[batch, bytes] = [[], 0]
-    done(keys)
-  }
-  for await (const entry of entries) {
-    bytes += entry.value.length
-    if (batch.push(entry) >= BATCH_KEYS || bytes >= BATCH_BYTES) await finish()
-  }
-  await finish()
-  return keys
 }
 
 function strongSide({ parts: { driver }, call }: SidePorts, map: string): Side {
@@ -134,15 +114,10 @@ function leaderlessSide(ports: SidePorts, identity: MapIdentity): Side {
     write: (entry, ifRevision, { warrant }) => write(ports, identity.name, entry, { ...call, warrant, ifRevision }),
     mark: async (state, { warrant, confirm }, source) => {
       if (state !== 'converted') return
-      let confirmed: Promise<void> | undefined
-      const remove = async ({ key }: ScannedEntry): Promise<void> => {
-        if (warrant === undefined) confirmed ??= confirm()
-        await confirmed
-        await write(ports, identity.name, { key }, { ...call, warrant })
+      for await (const batch of batchesOf(source.scan(), BATCH_KEYS)) {
+        if (warrant === undefined) await confirm()
+        await allEnded(batch.map(async ({ key }) => write(ports, identity.name, { key }, { ...call, warrant })))
       }
-      await forEachEntry(source.scan(), remove, () => {
-        confirmed = undefined
-      })
     },
   }
 }

@@ -16,8 +16,9 @@ import type {
 import { noticeQueueOf, sourceOf } from '../../../contract/convention/death-notice.ts'
 import { WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
 import { abilityOf, usedBy } from '../../../contract/middleware/lacking.ts'
+import { batchesOf } from '../copy/copier.ts'
 import { withOrigin } from './origin.ts'
-import { type BrokerPorts, batchesOf, hasFacet, type MigrationPorts, migrationOf, sizeOfQueue } from './side.ts'
+import { type BrokerPorts, hasFacet, type MigrationPorts, migrationOf, sizeOfQueue } from './side.ts'
 
 /** How long a broker may take to deliver a dead letter, so that it can be rejected there. */
 const DELIVERY_MS: Millis = 60_000
@@ -83,7 +84,7 @@ export async function sendQueue(ports: BrokerPorts, queue: NamedQueue): Promise<
         .filter((item) => item.type === 'message')
         .filter(({ death }) => (death !== undefined) === isDead)
         .map(withOrigin)
-      for (const batch of batchesOf(messages)) {
+      for await (const batch of batchesOf(messages)) {
         const send = async (message: MovedMessage): Promise<unknown> => {
           refuseFlow(queue.name, message)
           return target.driver.queues.send(queue, outgoingOf(message, clock.wallTime(), target.driver.lacks), call)

@@ -8,13 +8,14 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { MovedItem } from '../../../contract/contract.ts'
+import { batchesOf } from '../copy/copier.ts'
 import { ChangedKeys } from './changed-keys.ts'
 import { type Comparison, isEqual } from './digest.ts'
 import { KeyCopy } from './key-copy.ts'
 import { SharedMigrationMark } from './marks.ts'
 import { amountsOf, refuseConversions } from './plan.ts'
 import { copyQueues } from './queue-copy.ts'
-import { batchesOf, differs, type Load, type MigrationPorts, migrationOf } from './side.ts'
+import { differs, type Load, type MigrationPorts, migrationOf } from './side.ts'
 import { TopicCopy } from './topic-copy.ts'
 
 /** The source is frozen after a round of copying that took at most so long, because the last one will take no longer. */
@@ -174,7 +175,7 @@ export class EngineMove {
 
   readonly #load: Load = async (items) => {
     const { target, call } = this.#ports
-    for (const batch of batchesOf(items))
+    for await (const batch of batchesOf(items))
       await migrationOf(target).load(batch, { ...call, step: this.#target.mark.step })
   }
 

@@ -1,13 +1,15 @@
 /** Makes the keys of the target equal to those of the source. It writes only those that differ, and reads them back. */
 
 import { shown } from '../../../base/argument.ts'
+import { required } from '../../../base/assert.ts'
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { MapSize, Migration, MovedKey } from '../../../contract/contract.ts'
+import { batchesOf, copyKeys } from '../copy/copier.ts'
 import type { Changes } from './changed-keys.ts'
 import { type Comparison, Digest, type Sum } from './digest.ts'
-import { batchesOf, differs, type Load, type MigrationPorts, migrationOf, PageSize, type Side } from './side.ts'
+import { differs, type Load, type MigrationPorts, migrationOf, PageSize, type Side } from './side.ts'
 
 /** By how much the remaining times of a key and its copy may differ, because they are read at different moments. */
 const TTL_SLACK_MS: Millis = 1000
@@ -37,7 +39,7 @@ export class KeyCopy {
       for (const map of new Set([...source.keys(), ...target.keys()])) await this.#copyMap(map, source.get(map))
       return
     }
-    for (const [map, keys] of maps) await (keys === 'all' ? this.#copyMap(map) : this.#copyKeys(map, [...keys]))
+    for (const [map, keys] of maps) await (keys === 'all' ? this.#copyMap(map) : this.#copyChanged(map, [...keys]))
   }
 
   /** Compares a map again if the numbers of its keys differ. The source must be frozen. */
@@ -99,7 +101,7 @@ export class KeyCopy {
     }
   }
 
-  async #copyKeys(map: string, keys: readonly string[]): Promise<void> {
+  async #copyChanged(map: string, keys: readonly string[]): Promise<void> {
     const { call, clock, onProgress } = this.#ports
     const size = new PageSize()
     for (let done = 0; done < keys.length; ) {
@@ -117,22 +119,46 @@ export class KeyCopy {
   }
 
   async #write(map: string, pairs: readonly Pair[], readAt: Millis): Promise<void> {
-    const { call, clock } = this.#ports
     const digest = this.#digests.get(map) ?? new Digest()
     this.#digests.set(map, digest)
     if (pairs.some(([{ ttl }]) => ttl !== undefined)) this.#expiring.add(map)
     const outdated = pairs.filter(([wanted, present]) => !isCopy(present, wanted))
     for (const [, present] of outdated) if (present !== undefined) add(digest, present, -1)
-    for (const batch of batchesOf(outdated.map(([wanted]) => wanted))) {
-      await this.#load(batch.map((key) => aged(key, clock.now() - readAt)))
-      for (const [at, copy] of (await this.#target.find(batch, call)).entries()) {
-        const { value, ttl } = batch[at] ?? copy
-        const hasExpired = ttl !== undefined && copy.value === undefined
-        if (!hasExpired && !isSameValue(copy.value, value))
-          throw differs(`the key ${shown(copy.key)} of the map '${map}'`, this.#ports)
-        add(digest, copy, 1)
-      }
+    const keys = outdated.map(([wanted]) => wanted)
+    await copyKeys({
+      batches: () => batchesOf(keys),
+      write: (batch) => this.#load(batch.map((key) => aged(key, this.#ports.clock.now() - readAt))),
+      repair: (batch, pass) => this.#repair(batch, pass, digest),
+      unsettled: () => differs(`the expiry of a key of the map '${map}'`, this.#ports),
+    })
+  }
+
+  /**
+   * A delay between the read and the write of a key postpones the expiry of its copy. So keys that expire are compared
+   * with the source again. Each pass allows more, because all writes of a target may be slow.
+   */
+  async #repair(batch: readonly MovedKey[], pass: number, digest: Digest): Promise<boolean> {
+    const { call, clock } = this.#ports
+    const began = clock.now()
+    const hasTtl = batch.some(({ ttl }) => ttl !== undefined)
+    const [copies, originals] = await Promise.all([
+      this.#target.find(batch, call),
+      hasTtl ? this.#source.find(batch, call) : batch,
+    ])
+    const slack = TTL_SLACK_MS * 2 ** pass + clock.now() - began
+    const wrong: MovedKey[] = []
+    for (const [at, { map, key, value, ttl, revision }] of batch.entries()) {
+      const [copy, original] = [required(copies[at], 'a copy'), required(originals[at], 'its original')]
+      const mayHaveExpired = ttl !== undefined && copy.value === undefined
+      if (!mayHaveExpired && !isSameValue(copy.value, value))
+        throw differs(`the key ${shown(key)} of the map '${map}'`, this.#ports)
+      if (pass === 0) add(digest, copy, 1)
+      // A key that a program has written meanwhile comes again with the changes.
+      if (ttl === undefined || (original.value !== undefined && original.revision !== revision)) continue
+      if (Math.abs(timeLeftOf(copy) - timeLeftOf(original)) > slack) wrong.push(original)
     }
+    if (wrong.length > 0) await this.#load(wrong)
+    return wrong.length > 0
   }
 }
 
@@ -175,6 +201,10 @@ function absent(key: MovedKey): MovedKey {
 function aged(key: MovedKey, ms: Millis): MovedKey {
   if (key.ttl === undefined) return key
   return key.ttl - ms >= 1 ? { ...key, ttl: Math.ceil(key.ttl - ms) } : absent(key)
+}
+
+function timeLeftOf({ value, ttl = Number.POSITIVE_INFINITY }: MovedKey): Millis {
+  return value === undefined ? 0 : ttl
 }
 
 function isCopy(copy: MovedKey | undefined, { value, ttl, revision }: MovedKey): boolean {

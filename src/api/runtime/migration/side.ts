@@ -5,6 +5,7 @@ import type { Random } from '../../../base/random.ts'
 import type { TimePorts } from '../../../base/time.ts'
 import type { CallOptions, FacetName, Migration, MovedItem, QueueSize } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import { BATCH_BYTES, BATCH_ITEMS } from '../copy/copier.ts'
 
 /** An engine, with a driver that knows full names. */
 export interface Side {
@@ -34,11 +35,6 @@ export interface BrokerPorts extends MigrationPorts {
 /** Stores items in the target. */
 export type Load = (items: readonly MovedItem[]) => Promise<void>
 
-const BATCH_ITEMS = 1000
-const BATCH_BYTES = 2 * 2 ** 20
-/** About the bytes that an item needs beside its value. */
-const ITEM_BYTES = 256
-
 export function migrationOf({ driver, label }: Side): Migration {
   if (driver.migration !== undefined) return driver.migration
   const rule = `all data can move only between Troupe's own engine and PostgreSQL, and ${label} is neither`
@@ -55,25 +51,6 @@ export async function sizeOfQueue({ driver }: Side, queue: string, call: CallOpt
   if (driver.migration?.size !== undefined) return driver.migration.size(queue, call)
   const { waiting, delayed, leased, dead, consumers } = await driver.queueAdmin.stats(queue, call)
   return { living: waiting + delayed + leased, dead, consumers: consumers.length }
-}
-
-/** Divides items into batches that one call can carry. */
-export function* batchesOf<Item extends MovedItem>(items: readonly Item[]): Generator<readonly Item[]> {
-  let [start, bytes] = [0, 0]
-  for (const [at, item] of items.entries()) {
-    const size = ITEM_BYTES + sizeOf(item)
-    if (at > start && (at - start === BATCH_ITEMS || bytes + size > BATCH_BYTES)) {
-      yield items.slice(start, at)
-      ;[start, bytes] = [at, 0]
-    }
-    bytes += size
-  }
-  if (start < items.length) yield items.slice(start)
-}
-
-function sizeOf(item: MovedItem): number {
-  const content = 'payload' in item ? item.payload : 'value' in item ? item.value : undefined
-  return (content?.length ?? 0) + ('key' in item ? item.key.length : 0)
 }
 
 /** Tells how many values a read may ask for before their sizes are known. It follows the sizes of the earlier ones. */
