@@ -21,7 +21,7 @@ export function pause({ clock, scheduler }: TimePorts, duration: Millis, signal?
 }
 
 /** Resolves after `duration`, or as soon as the signal aborts. It suits a loop that checks the signal itself. */
-export function pauseUnlessAborted(ports: TimePorts, duration: Millis, signal: AbortSignal): Promise<void> {
+export function pauseUnlessAborted(ports: TimePorts, duration: Millis, signal: AbortSignal | undefined): Promise<void> {
   return pause(ports, duration, signal).catch(() => {})
 }
 

@@ -125,6 +125,9 @@ const secondMechanisms: readonly Violation[] = [
     rule: 'twice',
   },
   { file: 'src/adapter/nats/later.ts', content: 'export const ms = FIRST_MS * 2 ** this.#failures', rule: 'twice' },
+  { file: 'src/api/data/fixed.ts', content: 'try {} catch {}\nawait pause(parts, WAIT_MS)', rule: 'twice' },
+  { file: 'src/integration/keyv/fixed.ts', content: 'await sleep(RETRY_MS)', rule: 'twice' },
+  { file: 'src/api/data/down.ts', content: "const DOWN = ['NO_QUORUM', 'UNREACHABLE']", rule: 'twice' },
   { file: 'src/api/data/nap.ts', content: 'export function sleep(): void {}', rule: 'twice' },
   { file: 'src/api/data/times.ts', content: 'export class CallDeadlines {}', rule: 'twice' },
 ]

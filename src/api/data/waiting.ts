@@ -1,10 +1,11 @@
 /** Waits on behalf of a call, until it times out or is aborted, and repeats calls during an outage. */
 
-import { isTroupeError, type Outcome, TroupeError } from '../../base/error.ts'
+import { type Outcome, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../base/time.ts'
 import { JoinedSignal, onAbort } from '../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../call/deadlines.ts'
-import { pause, pauseUnlessAborted } from '../../call/pause.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { isOutage, isRetryable, type RetryPorts, retry, SHORT_PAUSES } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 
 /** The signal and the deadline of a call, which can end it early. */
@@ -14,11 +15,6 @@ export interface CallEnd {
   /** The outcome that a `TIMEOUT` reports; default `'failed'`. */
   readonly outcome?: Outcome
 }
-
-/** Errors of an outage or an overload. The call had no effect, so it can be repeated. */
-const PASSING = ['NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIMEOUT'] as const
-/** The pause before a call that failed because of an outage is repeated. */
-export const AGAIN_MS: Millis = 200
 
 export function endOfCall(
   { clock }: Pick<TimePorts, 'clock'>,
@@ -73,26 +69,20 @@ export async function afterwards<Value, Options extends CallOptions, Result>(
  * Repeats `call` while it fails because of an outage or an overload, until `timeout` has passed or the signal aborts.
  * `call` receives the remaining time. Without a `timeout` it is repeated without end.
  */
-export async function retryOutages<Result>(
-  parts: TimePorts,
+export function retryOutages<Result>(
+  parts: RetryPorts,
   { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions,
   call: (options: CallOptions) => Promise<Result>,
 ): Promise<Result> {
   const deadline = parts.clock.now() + timeout
   const signalled = signal === undefined ? {} : { signal }
-  for (;;) {
-    try {
-      return await call({ ...signalled, timeout: Math.max(1, deadline - parts.clock.now()) })
-    } catch (error) {
-      if (!isTroupeError(error, ...PASSING) || parts.clock.now() + AGAIN_MS >= deadline) throw error
-    }
-    await pause(parts, AGAIN_MS, signal)
-  }
-}
-
-/** Whether the same call may succeed later. The call may have had its effect already: see `outcome` of the error. */
-export function isTransient(error: unknown): boolean {
-  return isTroupeError(error) && (error.retryable || error.outcome === 'unknown')
+  const isTransient = (error: unknown): boolean =>
+    isOutage(error) && isRetryable(error) && parts.clock.now() + SHORT_PAUSES.longestMs < deadline
+  const attempt = (): Promise<Result> => call({ ...signalled, timeout: Math.max(1, deadline - parts.clock.now()) })
+  return retry(parts, { ...SHORT_PAUSES, isTransient }, signal, attempt).catch((error: unknown) => {
+    // A wait that its caller has ended reports the reason, and not an earlier outage.
+    throw signal?.aborted === true && isRetryable(error) ? signal.reason : error
+  })
 }
 
 /** Settles as `promised` does, but resolves with undefined after `duration`, or when `signal` aborts. */

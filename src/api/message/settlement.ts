@@ -7,6 +7,7 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { DENIAL_MS, DenialRetry, isDenial } from '../../call/denial.ts'
 import { pause } from '../../call/pause.ts'
+import { isOutage, retryDelay, SHORT_PAUSES } from '../../call/retry.ts'
 import type { CallOptions, Delivery, Effect, TransactionEffect } from '../../contract/contract.ts'
 import type { Span } from '../../telemetry/trace/span.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
@@ -14,8 +15,6 @@ import { NO_OPTIONS } from '../data/call.ts'
 import { asReported, encodeFailure } from './failure-record.ts'
 import type { MessageParts } from './parts.ts'
 
-const UNANSWERED = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED'] as const
-const AGAIN_MS: Millis = 200
 /** Stands for the queue of a delivery, which does not tell it. */
 const ANY_QUEUE = ''
 
@@ -39,7 +38,7 @@ export async function settleReliably(
   const doubts: TroupeError[] = []
   let denials: DenialRetry | undefined
   try {
-    for (;;) {
+    for (let failures = 0; ; failures++) {
       try {
         await settle()
         return
@@ -47,10 +46,10 @@ export async function settleReliably(
         if (isDenial(error)) {
           denials ??= denialRetryOf(parts)
           if (!denials.shouldRetry(error)) throw error
-        } else if (!isTroupeError(error, ...UNANSWERED) && !isPassing(error)) throw error
+        } else if (!isOutage(error) && !isPassing(error)) throw error
         if (isTroupeError(error, 'OUTCOME_UNKNOWN')) doubts.push(error)
       }
-      await pause(parts, AGAIN_MS, delivered.lost)
+      await pause(parts, retryDelay(parts, failures), delivered.lost)
     }
   } catch (refusal) {
     for (const doubt of doubts) {
@@ -65,9 +64,9 @@ export async function settleReliably(
 function denialRetryOf(parts: MessageParts): DenialRetry {
   const report = ({ code, message }: TroupeError): void => {
     const reason = `${code}: a worker may not settle a message, and tries again: ${message}`
-    parts.problems.note(ANY_QUEUE, reason, parts.clock.now() + 5 * AGAIN_MS)
+    parts.problems.note(ANY_QUEUE, reason, parts.clock.now() + 5 * SHORT_PAUSES.longestMs)
   }
-  return new DenialRetry(parts, { limitMs: DENIAL_MS, pauseMs: AGAIN_MS, report }).admitted()
+  return new DenialRetry(parts, { limitMs: DENIAL_MS, pauseMs: SHORT_PAUSES.longestMs, report }).admitted()
 }
 
 /** A conflict without a revision is not about a key, and would come again, such as a wrong number of partitions. */

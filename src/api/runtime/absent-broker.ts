@@ -8,20 +8,19 @@ import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { aborted, JoinedSignal } from '../../call/aborts.ts'
 import { lateStream } from '../../call/late-stream.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
-import { type RetryPolicy, retry } from '../../call/retry.ts'
+import { isTransient, type RetryPolicy, retry } from '../../call/retry.ts'
 import type { CallOptions, ConnectOptions, FacetDriver } from '../../contract/contract.ts'
 import { tlsRemedy } from '../../contract/convention/tls-failure.ts'
 import { closed } from '../../contract/errors.ts'
 import { facetsOf } from '../../contract/middleware/complete.ts'
 import { type Facet, invoke, type Method } from '../../contract/middleware/wrap.ts'
 import { FACET_NAMES, type Operation, operationsOf } from '../../contract/operations.ts'
-import { isTransient } from '../data/waiting.ts'
 import type { TroupeParts } from './parts.ts'
 
 /** How long `open` waits for a broker. Fastify gives a plug-in 10 s. */
 const CONNECT_MS: Millis = 5000
 /** A broker that refuses the program may be repaired, too. */
-const AGAIN: RetryPolicy = { firstMs: 100, longestMs: 2000, isTransient: () => true }
+const RECONNECT: RetryPolicy = { firstMs: 100, longestMs: 2000, isTransient: () => true }
 const WARNING_MS: Millis = 60_000
 
 type Ports = Pick<TroupeParts, 'clock' | 'scheduler' | 'random' | 'log'>
@@ -78,7 +77,7 @@ class Contact {
       if (!isAbsence(error)) throw error
       this.#note(error)
       // The attempts end only when the driver closes.
-      retry(this.#ports, AGAIN, this.#over.signal, () => this.#again(options)).catch(() => undefined)
+      retry(this.#ports, RECONNECT, this.#over.signal, () => this.#again(options)).catch(() => undefined)
     }
   }
 

@@ -5,8 +5,9 @@ import type { Duration } from '../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { isNodeId } from '../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
-import type { Millis, TimePorts } from '../../base/time.ts'
+import type { Millis } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
+import type { RetryPorts } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { LeaderChange, MemberChange, MemberProgress } from '../../contract/model/member.ts'
@@ -40,7 +41,7 @@ export type Leadership =
 /** How long a transfer may take. Later, something keeps the node from leading, and the caller should know. */
 const TRANSFER_MS: Millis = 30_000
 
-export interface MemberParts extends TimePorts {
+export interface MemberParts extends RetryPorts {
   readonly driver: CompleteDriver
 }
 

@@ -5,7 +5,7 @@ import { type Pauses, pauseLength, withJitter } from '../../base/backoff.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
-import { isRetryable } from '../../call/retry.ts'
+import { isOutage, retryDelay } from '../../call/retry.ts'
 import type { Delivery, NamedQueue } from '../../contract/contract.ts'
 import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
 import { outboxOf, RELAY_TIMEOUT_MS, unpack } from '../../contract/convention/outbox.ts'
@@ -107,7 +107,7 @@ export class Relay {
         if (signal.aborted || isTroupeError(error, 'CLOSED')) return
         this.#note(ALL, 'cannot be read', error, pauseLength(REFUSED, failures))
       }
-      await pauseUnlessAborted(this.#ports, withJitter(pauseLength(REFUSED, failures), this.#ports.random), signal)
+      await pauseUnlessAborted(this.#ports, retryDelay(this.#ports, failures, REFUSED), signal)
     }
   }
 
@@ -141,10 +141,9 @@ export class Relay {
    * refused message makes room at once, and holds up only its key.
    */
   async #putBack(delivery: Delivery, error: unknown, tookMs: Millis): Promise<void> {
-    const isOutage = isRetryable(error) || isTroupeError(error, 'OUTCOME_UNKNOWN', 'UNAUTHENTICATED', 'CLOSED')
-    if (isOutage && !isTroupeError(error, 'FULL')) {
+    if (isOutage(error) || isTroupeError(error, 'UNAUTHENTICATED', 'CLOSED')) {
       this.#note(ALL, `cannot send to '${this.#target}'`, error, tookMs + OUTAGE_MS)
-      await pauseUnlessAborted(this.#ports, OUTAGE_MS, this.#draining.signal)
+      await pauseUnlessAborted(this.#ports, withJitter(OUTAGE_MS, this.#ports.random), this.#draining.signal)
       return delivery.release({})
     }
     const delay = pauseLength(REFUSED, delivery.attempt - 1)

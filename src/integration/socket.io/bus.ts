@@ -5,7 +5,6 @@
 
 import { randomBytes } from 'node:crypto'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
-import { isTransient } from '../../api/data/waiting.ts'
 import type { TopicRecord } from '../../api/message/topic.ts'
 import { required } from '../../base/assert.ts'
 import { Backoff, type Pauses } from '../../base/backoff.ts'
@@ -13,6 +12,7 @@ import { Ring } from '../../base/collection/ring.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
+import { isTransient } from '../../call/retry.ts'
 import { detach } from '../../platform/system/async-context.ts'
 import { randomSeed } from '../../platform/system/random.ts'
 import type { Parcel, Piece } from './format.ts'
@@ -76,7 +76,7 @@ export class Bus {
   readonly #outbox = new Ring<Piece>(Number.POSITIVE_INFINITY)
   /** The calls of `sync` that wait, each with the number of its empty text. */
   readonly #syncs = new Map<number, () => void>()
-  readonly #random = new SeededRandom(randomSeed())
+  readonly random: SeededRandom = new SeededRandom(randomSeed())
   readonly #timer: NodeJS.Timeout
   #refuse: (error: unknown) => void = () => {}
   #waiting = 0
@@ -194,7 +194,7 @@ export class Bus {
 
   /** Runs a task until it succeeds. Rejects if it fails after the end of the bus, or while the Troupe closes. */
   async #repeat(task: () => Promise<unknown>): Promise<unknown> {
-    const backoff = new Backoff(PAUSES, this.#random)
+    const backoff = new Backoff(PAUSES, this.random)
     for (;;) {
       try {
         return await task()

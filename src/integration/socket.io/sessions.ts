@@ -7,9 +7,9 @@ import { createHash } from 'node:crypto'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import type { Session } from 'socket.io-adapter'
 import { defineMap, type TroupeMap } from '../../api/data/map/map.ts'
-import { isTransient } from '../../api/data/waiting.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { isTransient, LONG_PAUSES, retryDelay } from '../../call/retry.ts'
 import type { Revision } from '../../contract/contract.ts'
 import { lossCheckOf } from '../warn.ts'
 import type { Bus, Place } from './bus.ts'
@@ -18,7 +18,6 @@ import { type PacketHistory, readStamp, type Stamp } from './history.ts'
 import type { Settings } from './options.ts'
 import { awayMsOf, type IoServer, type IoSocket, pongMsOf } from './server.ts'
 
-const RETRY_DELAY_MS: Millis = 1000
 /** The most characters of a session's state. */
 const MOST_STATE = 256 * 1024
 
@@ -186,7 +185,7 @@ export class SocketSessions {
     await bus.ready
     // After this time, the key has expired.
     const until = performance.now() + this.#ttlOf({ owner: bus.id })
-    for (;;) {
+    for (let failures = 0; ; ) {
       const state = kept.socket === undefined ? kept.stored.state : this.#stateOf(kept.socket)
       if (!kept.isDue && state === kept.stored.state) break
       kept.stored = { ...kept.stored, state }
@@ -200,7 +199,7 @@ export class SocketSessions {
         if (settings.troupe.signal.aborted) break
         settings.report(error)
         if (!isTransient(error) || performance.now() > until) break
-        await sleep(RETRY_DELAY_MS, undefined, { ref: false })
+        await sleep(retryDelay(bus, failures++, LONG_PAUSES), undefined, { ref: false })
       }
     }
     kept.saving = undefined

@@ -6,6 +6,8 @@ import { badArgument, defined } from '../../base/argument.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
+import { LONG_PAUSES, retryDelay } from '../../call/retry.ts'
+import { realPorts } from '../../platform/system/ports.ts'
 import {
   type CacheStoreOptions,
   deleteAll,
@@ -17,8 +19,6 @@ import {
   type TroupeWithMaps,
   warn,
 } from '../store/store-map.ts'
-
-const REWATCH_MS: Millis = 1000
 
 type Value = Awaited<ReturnType<Driver['getItem']>>
 
@@ -112,7 +112,8 @@ async function follow(
     hasStood = true
     onStanding()
   }
-  while (!signal.aborted) {
+  const ports = realPorts()
+  for (let failures = 0; !signal.aborted; failures++) {
     try {
       for await (const { type, key } of store.map.watch({ signal, onStanding: begin }))
         report(type === 'set' ? 'update' : 'remove', key)
@@ -122,7 +123,8 @@ async function follow(
       if (!hasStood) throw error
       if (isTroupeError(error, 'CLOSED')) return
       warn(`the watch of '${store.map.name}' begins again, and may miss removals`, error)
-      if (!isTroupeError(error, 'COMPACTED')) await sleep(REWATCH_MS, undefined, { ref: false })
+      if (!isTroupeError(error, 'COMPACTED'))
+        await sleep(retryDelay(ports, failures, LONG_PAUSES), undefined, { ref: false })
     }
   }
 }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { TroupeError } from '../../../src/base/error.ts'
-import { isRetryable, retry } from '../../../src/call/retry.ts'
+import { SeededRandom } from '../../../src/base/random.ts'
+import { isOutage, isRetryable, retry, retryDelay } from '../../../src/call/retry.ts'
 import { VirtualTime } from '../native/client/world.ts'
 
 const POLICY = { firstMs: 20, longestMs: 80, isTransient: isRetryable }
@@ -51,4 +52,19 @@ test('a timeout does not hide that the last attempt may have taken effect', asyn
     throw unclear
   })
   expect(await time.until(result)).toBe(unclear)
+})
+
+test('programs pause for different times, which a seed repeats, and never for more than 200 ms', () => {
+  const delaysOf = (seed: number): number[] => {
+    const random = new SeededRandom(seed)
+    return [0, 1, 2, 3, 5000].map((failures) => retryDelay({ random }, failures))
+  }
+  expect(delaysOf(1)).toEqual(delaysOf(1))
+  expect(new Set([...delaysOf(1), ...delaysOf(2)]).size).toBe(10)
+  expect(Math.max(...delaysOf(1))).toBeLessThanOrEqual(200)
+})
+
+test('a full queue or a held lock is no outage', () => {
+  const codes = ['NO_QUORUM', 'FULL', 'LOCKED', 'OUTCOME_UNKNOWN'] as const
+  expect(codes.filter((code) => isOutage(new TroupeError(code, '')))).toEqual(['NO_QUORUM', 'OUTCOME_UNKNOWN'])
 })

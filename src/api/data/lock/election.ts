@@ -8,6 +8,7 @@ import type { TimePorts } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCalls } from '../../../call/public-call.ts'
+import { isOutage } from '../../../call/retry.ts'
 import type { CallOptions, Hold } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkedCall, NO_OPTIONS } from '../call.ts'
 import type { HotReload } from '../hot-reload.ts'
@@ -158,14 +159,14 @@ async function serve<Result>(office: HeldOffice, task: (office: Office) => Resul
   }
 }
 
-/** Errors by which a task can end because of a lost office or an outage. They may be the cause of another error. */
-const OF_LOSS = ['FENCED', 'LEASE_LOST', 'NO_QUORUM', 'UNREACHABLE', 'TIMEOUT', 'OUTCOME_UNKNOWN'] as const
 const MOST_CAUSES = 16
 
+/** Whether a task has ended because of a lost office or an outage. That may be the cause of another error. */
 function isOfLoss(thrown: unknown): boolean {
   let error = thrown
   for (let depth = 0; depth < MOST_CAUSES; depth++) {
-    if (isTroupeError(error, ...OF_LOSS)) return true
+    if (isTroupeError(error, 'FENCED', 'LEASE_LOST')) return true
+    if (isOutage(error) && !isTroupeError(error, 'OVERLOADED')) return true
     if (typeof error !== 'object' || error === null || !('cause' in error)) return false
     error = error.cause
   }

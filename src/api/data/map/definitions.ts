@@ -5,9 +5,9 @@
 
 import { defined } from '../../../base/argument.ts'
 import { pauseLength } from '../../../base/backoff.ts'
-import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
+import { isTransient } from '../../../call/retry.ts'
 import { allEnded } from '../../../call/steps.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
@@ -125,9 +125,8 @@ export class Definitions {
       if (survey.entries >= MOST_ENTRIES) await this.#prune(survey)
       await allEnded(uses.map((use) => this.#compare(use, survey)))
     } catch (error) {
-      // Only an outage ends by itself. Any other error means that the driver, or its login, lacks the means.
-      const isOutage = isTroupeError(error) && (error.retryable || error.code === 'OUTCOME_UNKNOWN')
-      if (!isOutage) for (const use of uses) this.#open.delete(use)
+      // An error that does not pass by itself means that the driver, or its login, lacks the means.
+      if (!isTransient(error)) for (const use of uses) this.#open.delete(use)
     }
   }
 

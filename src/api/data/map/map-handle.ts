@@ -13,6 +13,7 @@ import {
 import type { BytePool } from '../../../base/binary/byte-pool.ts'
 import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Random } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { forCaller, type LastCall, rethrow, rethrowing } from '../../../call/caller-stack.ts'
@@ -92,6 +93,7 @@ const UNBOUNDED = { min: -MOST, max: MOST } as const
 
 /** The parts that all handles of one Troupe share. */
 export interface HandleParts extends TimePorts {
+  readonly random: Random
   readonly driver: CompleteDriver
   readonly codec: ValueCodec
   /** The memory for values that are passed straight to the driver. Undefined if the driver may keep them. */

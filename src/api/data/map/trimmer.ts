@@ -4,8 +4,9 @@
  */
 
 import { isTroupeError } from '../../../base/error.ts'
-import { detached, type Millis, type TimePorts } from '../../../base/time.ts'
+import { detached, type Millis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
+import { LONG_PAUSES, type RetryPorts, retryDelay } from '../../../call/retry.ts'
 import type { MapLimit } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { outside } from '../../../contract/middleware/within.ts'
@@ -13,8 +14,6 @@ import { NO_OPTIONS } from '../call.ts'
 
 /** The pause between two rounds, in which the writes of a busy map gather. */
 const PAUSE_MS: Millis = 50
-/** The pause after a round that has failed, such as during an election. */
-const AGAIN_MS: Millis = 1000
 /** The least pause between two reports of reads, and the further pause for each key: at most 20,000 keys a second. */
 const [REPORT_MS, REPORTED_KEY_MS] = [25, 0.05]
 /** The most characters of keys in one request. */
@@ -27,7 +26,7 @@ interface Limited {
   readonly limit?: MapLimit
 }
 
-export interface TrimmerPorts extends TimePorts {
+export interface TrimmerPorts extends RetryPorts {
   readonly driver: CompleteDriver
   readonly closed: AbortSignal
 }
@@ -80,11 +79,17 @@ export class Trimmer {
   /** When the program closes, its last writes get their round without a pause. */
   async #keepTrimming(map: string): Promise<void> {
     const { closed } = this.#ports
+    let failures = 0
     for (let limit = this.#busy.get(map); limit !== undefined; limit = this.#busy.get(map)) {
       this.#busy.set(map, undefined)
       const isDone = await this.#trim(map, limit)
       if (!isDone && !closed.aborted) this.#busy.set(map, limit)
-      await pauseUnlessAborted(this.#ports, isDone ? PAUSE_MS : AGAIN_MS, closed)
+      if (isDone) failures = 0
+      await pauseUnlessAborted(
+        this.#ports,
+        isDone ? PAUSE_MS : retryDelay(this.#ports, failures++, LONG_PAUSES),
+        closed,
+      )
     }
     this.#busy.delete(map)
   }

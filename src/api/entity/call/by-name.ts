@@ -15,7 +15,7 @@ import { checkOwnership } from './router.ts'
 
 /** How long a call waits for a program that has just started, or that connects again, and how often it looks. */
 const JOIN_MS: Millis = 3_000
-const AGAIN_MS: Millis = 50
+const POLL_MS: Millis = 50
 
 interface NamedCall {
   readonly entity: string
@@ -70,7 +70,7 @@ export class EntitiesByName {
     const network = this.#entities.join()
     await within(network.ready, 'the search for other programs', endOfCall(parts, options), parts)
     const end = parts.clock.now() + Math.min(JOIN_MS, options.timeout ?? JOIN_MS)
-    for (; ; await pause(parts, AGAIN_MS, options.signal)) {
+    for (; ; await pause(parts, POLL_MS, options.signal)) {
       const offers = [...network.programs].flatMap((program) => program.offers.get(entity) ?? [])
       if (offers.length > 0 || parts.clock.now() >= end) return offers
     }

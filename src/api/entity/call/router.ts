@@ -6,11 +6,10 @@ import type { Millis, Timer } from '../../../base/time.ts'
 import { LISTENERS } from '../../../call/aborts.ts'
 import { forCaller } from '../../../call/caller-stack.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
-import { pause } from '../../../call/pause.ts'
+import { IDEMPOTENT, retry } from '../../../call/retry.ts'
 import type { Shards } from '../../../contract/contract.ts'
 import { outsideOnly } from '../../../contract/errors.ts'
 import { unsupported } from '../../../contract/middleware/lacking.ts'
-import { isTransient } from '../../data/waiting.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { Ownership, type OwnershipParts } from '../owner/ownership.ts'
@@ -24,7 +23,6 @@ import { argumentsFor, Input } from '../state/copy.ts'
 import { EntityCall, NO_SHARD, named, type Route } from './call.ts'
 import { type Caller, type HandleMaker, handleMaker } from './handle.ts'
 
-const AGAIN_MS: Millis = 200
 /** How often calls that wait look for the program that runs their entity, unless that program announces itself. */
 const SEEK_MS: Millis = 50
 /** How long a due timer looks for the program that runs its entity. */
@@ -210,17 +208,12 @@ export class EntityRouter implements Route, Caller, CallReceiver {
 
   async #learnShards(): Promise<Shards> {
     const { parts } = this
-    for (;;) {
-      try {
-        const shards = await parts.driver.transactions.shards(this.definition.map, { timeout: LONGEST_MS })
-        this.#shardOf = (id) => shards.shardOf(id)
-        this.#resend(NO_SHARD)
-        return shards
-      } catch (error) {
-        if (!isTransient(error)) throw error
-      }
-      await pause(parts, AGAIN_MS, parts.closed)
-    }
+    const shards = await retry(parts, IDEMPOTENT, parts.closed, () =>
+      parts.driver.transactions.shards(this.definition.map, { timeout: LONGEST_MS }),
+    )
+    this.#shardOf = (id) => shards.shardOf(id)
+    this.#resend(NO_SHARD)
+    return shards
   }
 
   #resend(shard: number): void {

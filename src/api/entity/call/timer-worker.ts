@@ -3,6 +3,7 @@
  * entity must learn of it first, to call its hook and to set the next time of a cron expression.
  */
 
+import { withJitter } from '../../../base/backoff.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
@@ -28,7 +29,7 @@ const OUTAGE_MS: Millis = 20_000
  */
 const LAST_LEASE_MS: Millis = 2 * PAUSE_LIMIT_MS
 /** The pause before a timer that cannot reach or load its entity, or a hook that has failed, is tried again. */
-const AGAIN_MS: Millis = 5000
+const RETRY_DELAY_MS: Millis = 5000
 /** How often the hook is tried again. Then the timer goes on without it. */
 const HOOK_RETRIES = 3
 const LOST: FailureRecord = Object.freeze({
@@ -74,9 +75,9 @@ export class TimerWorker {
     } catch (error) {
       if (run.isLost || this.#parts.ending.aborted) throw error
       run.failure = error
-      const waits = this.#isUnloadable(error, firing.id) || this.#isOutage(error, firing.id)
-      const isPostponed = waits && (await postpone(this.#parts, run.delivered, AGAIN_MS, noteOf(error, isSpent)))
-      if (!isPostponed) await (isSpent ? this.#retry(firing, AGAIN_MS, NO_ERROR) : this.#fail(firing, error))
+      const waits = this.#isUnloadable(error, firing.id) || this.#hasNoProgram(error, firing.id)
+      const isPostponed = waits && (await postpone(this.#parts, run.delivered, RETRY_DELAY_MS, noteOf(error, isSpent)))
+      if (!isPostponed) await (isSpent ? this.#retry(firing, RETRY_DELAY_MS, NO_ERROR) : this.#fail(firing, error))
     }
     run.end(new Error('the message of the timer is settled'))
     throw run.signal.reason
@@ -91,7 +92,7 @@ export class TimerWorker {
     try {
       await (decision === 'reject' ? this.#skipEarly(firing, error) : this.#skip(firing, failureRecord(error)))
     } catch {
-      return this.#retry(firing, AGAIN_MS, record)
+      return this.#retry(firing, RETRY_DELAY_MS, record)
     }
     // The next delivery makes the dead letter, so that the letter counts this attempt and has the reason 'attempts'.
     if (decision !== 'reject') return this.#retry(firing, 0, record)
@@ -104,9 +105,9 @@ export class TimerWorker {
       try {
         return await this.#skip(firing, failureRecord(error))
       } catch (failure) {
-        if (this.#isOutage(failure, firing.id) || this.#isUnloadable(failure, firing.id)) throw failure
+        if (this.#hasNoProgram(failure, firing.id) || this.#isUnloadable(failure, firing.id)) throw failure
       }
-      await pause(this.#parts, AGAIN_MS, firing.run.signal)
+      await pause(this.#parts, withJitter(RETRY_DELAY_MS, this.#parts.random), firing.run.signal)
     }
     await this.#skip(firing, undefined)
   }
@@ -144,7 +145,7 @@ export class TimerWorker {
         await this.#caller.call(asked, { timeout: TIMER_MS }, undefined)
         return
       } catch (error) {
-        if (!this.#isOutage(error, id) || clock.now() > end) throw error
+        if (!this.#hasNoProgram(error, id) || clock.now() > end) throw error
       }
     }
   }
@@ -160,7 +161,7 @@ export class TimerWorker {
   }
 
   /** Whether no program that runs the entity was found. */
-  #isOutage(error: unknown, id: string): boolean {
+  #hasNoProgram(error: unknown, id: string): boolean {
     return isTroupeError(error, 'UNREACHABLE') && error.details.isSought === true && this.#isOwn(error.details, id)
   }
 

@@ -3,6 +3,7 @@
 import type { Millis } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
+import { retryDelay } from '../../../call/retry.ts'
 import type { Fence, Hold } from '../../../contract/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { GroupCommit } from '../run/group-commit.ts'
@@ -16,7 +17,6 @@ const OPEN_MS: Millis = 5000
 const LEAVE_STEP_MS: Millis = 5
 /** The pause between two looks at the stragglers is a share of the time since the move, up to a limit. */
 const LOOK = { share: 1 / 200, longestMs: 100 } as const
-const AGAIN_MS: Millis = 200
 /** How long a parting program waits for the handlers of a shard. Entities that are still busy then become stragglers. */
 const PARTING_MS: Millis = 50
 
@@ -273,10 +273,10 @@ export class OwnedShard implements EntityShard {
   /** Without their locks, the busy entities keep the whole shard. So this tries until they are idle. */
   async #lock(ids: readonly string[]): Promise<Map<string, Hold> | undefined> {
     const groups: Group[] = this.residents.movesSingly === true ? [[this.#label, ids]] : ids.map((id) => [id, [id]])
-    while (this.isHeld && !this.parts.closed.aborted && !this.isIdle) {
+    for (let failures = 0; this.isHeld && !this.parts.closed.aborted && !this.isIdle; failures++) {
       const holds = await this.stragglers.keep(groups)
       if (holds !== undefined) return holds
-      await pause(this.parts, AGAIN_MS)
+      await pause(this.parts, retryDelay(this.parts, failures))
     }
     return undefined
   }

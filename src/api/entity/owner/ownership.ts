@@ -1,12 +1,12 @@
 /** Decides which shards of a definition this program runs, and holds their locks. */
 
-import { type Pauses, pauseLength } from '../../../base/backoff.ts'
+import { type Pauses, pauseLength, withJitter } from '../../../base/backoff.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
+import { isTransient, retryDelay } from '../../../call/retry.ts'
 import type { Hold, Shards } from '../../../contract/contract.ts'
-import { isTransient } from '../../data/waiting.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { type EntityNetwork, type OwnerEvents, PAUSE_LIMIT_MS } from '../peer/network.ts'
 import type { Offer, OtherProgram } from '../peer/program.ts'
@@ -22,7 +22,6 @@ const TTL_MS: Millis = 1000
 const LONGEST_TTL_MS: Millis = 2000
 /** How long a program must have kept a lock before it returns to the shorter `TTL_MS`. */
 const STEADY_MS: Millis = 60_000
-const AGAIN_MS: Millis = 200
 /** The pause before a lock is asked for again that the engine has refused for another reason than an outage. */
 const REFUSED_MS: Millis = 1000
 /** How many programs wait for the lock of a shard, its owner included. */
@@ -375,7 +374,7 @@ export class Ownership implements OwnerEvents {
   async #acquire(shard: number, signal: AbortSignal): Promise<Acquired> {
     const parts = this.#parts
     const options = { permits: 1, of: 1, lockDelay: 0, wait: true, value: parts.codec.encode(this.#network.id) }
-    for (;;) {
+    for (let round = 0; ; round++) {
       signal.throwIfAborted()
       const place = { definition: this.#definition, key: this.#shards.keys[shard] ?? '', ttl: this.#ttl }
       let hold: Hold | undefined
@@ -396,7 +395,8 @@ export class Ownership implements OwnerEvents {
         if (isTransient(error)) this.#failures.delete(shard)
         else this.#refusedLock(shard, error)
       }
-      await pause(parts, this.#failures.has(shard) ? REFUSED_MS : AGAIN_MS, signal)
+      const delay = this.#failures.has(shard) ? withJitter(REFUSED_MS, parts.random) : retryDelay(parts, round)
+      await pause(parts, delay, signal)
     }
   }
 

@@ -5,7 +5,7 @@
 
 import { hashText } from '../../../base/binary/hash.ts'
 import type { Millis } from '../../../base/time.ts'
-import { pauseUnlessAborted } from '../../../call/pause.ts'
+import { retry, SHORT_PAUSES } from '../../../call/retry.ts'
 import type { AcquireOptions, Fence, Hold, TransactionEffect } from '../../../contract/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { PAUSE_LIMIT_MS } from '../peer/network.ts'
@@ -15,7 +15,6 @@ import type { EntityShard } from '../run/instance.ts'
 const MOST_LOCKS = 256
 /** The same limit for stragglers that share a lock: their ids must fit into one value. */
 const MOST_BYTES = 512 * 1024
-const AGAIN_MS: Millis = 200
 const TEXT = new TextEncoder()
 
 export interface ShardPlace {
@@ -115,11 +114,10 @@ export class Stragglers {
 
   /** Takes the lock of a group for a moment. From then on, its fence refuses the former owner. */
   async #passLock(label: string, signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      const hold = await this.#acquire(label, { wait: true, signal, timeout: Number.POSITIVE_INFINITY }).catch(() => {})
-      if (hold !== undefined) return hold.release({}).catch(() => {})
-      await pauseUnlessAborted(this.#parts, AGAIN_MS, signal)
-    }
+    const acquire = (): Promise<Hold> => this.#acquire(label, { wait: true, signal, timeout: Number.POSITIVE_INFINITY })
+    await retry(this.#parts, { ...SHORT_PAUSES, isTransient: () => true }, signal, acquire)
+      .then((hold) => hold.release({}))
+      .catch(() => {})
   }
 
   #acquire(label: string, options: Pick<AcquireOptions, 'wait' | 'signal' | 'timeout'>): Promise<Hold> {

@@ -6,10 +6,11 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { pause } from '../../../call/pause.ts'
+import { isOutage, type RetryPorts, retryDelay } from '../../../call/retry.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
-import { AGAIN_MS, isPromise, retryOutages } from '../../data/waiting.ts'
+import { isPromise, retryOutages } from '../../data/waiting.ts'
 import { tracedEffects } from '../../message/settlement.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, findParts, freeze, frozenCopy, type GivenObjects, type View } from '../state/frozen.ts'
@@ -389,15 +390,17 @@ export class Instance implements Before {
    * program does not run the entity any more.
    */
   async #throughOutage<Result>(request: Request, work: () => Promise<Result>): Promise<Result | undefined> {
-    for (;;) {
+    for (let failures = 0; ; failures++) {
       try {
         return await work()
       } catch (error) {
-        if (!isTroupeError(error, 'NO_QUORUM', 'UNREACHABLE', 'TIMEOUT') || error.outcome !== 'failed') throw error
+        // The caller must learn of an overload, so that it slows down.
+        const mayRepeat = isTroupeError(error) && error.outcome === 'failed' && error.code !== 'OVERLOADED'
+        if (!mayRepeat || !isOutage(error)) throw error
         if (!this.#shard.isHeld) return undefined
         if (request.isOver) throw error
       }
-      await pause(this.#shard.parts, AGAIN_MS)
+      await pause(this.#shard.parts, retryDelay(this.#shard.parts, failures))
     }
   }
 
@@ -539,7 +542,7 @@ export class Instance implements Before {
 async function failureOf(
   error: TroupeError,
   name: string,
-  parts: TimePorts & { readonly driver: CompleteDriver },
+  parts: RetryPorts & { readonly driver: CompleteDriver },
 ): Promise<TroupeError | undefined> {
   const { operationId } = error.details
   if (typeof operationId !== 'string') return error

@@ -1,13 +1,13 @@
 /** Keeps the newest value of each key of a topic in memory. */
 
 import { TroupeError } from '../../../base/error.ts'
-import type { TimePorts } from '../../../base/time.ts'
+import type { RetryPorts } from '../../../call/retry.ts'
 import type { CallOptions, NamedTopic } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { retryOutages, within } from '../../data/waiting.ts'
 import type { TableView, TopicBatch, TroupeTopic } from '../topic.ts'
 
-interface TableSource extends TimePorts {
+interface TableSource extends RetryPorts {
   readonly driver: CompleteDriver
   readonly name: NamedTopic
 }

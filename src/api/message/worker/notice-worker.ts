@@ -1,13 +1,13 @@
 /** Runs a handler for the death notices of a queue, as soon as the engine sends them. */
 
 import { checkFunction, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
-import { pauseLength } from '../../../base/backoff.ts'
 import { checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
+import { isTransient, retryDelay } from '../../../call/retry.ts'
 import type { DeathReason, QueueRules } from '../../../contract/contract.ts'
 import { deathOf, type Listener, noticeQueueOf } from '../../../contract/convention/death-notice.ts'
 import type { QueueEngine } from '../../../contract/middleware/combined.ts'
@@ -15,7 +15,6 @@ import { DEFAULT_QUEUE_RULES } from '../../../contract/model/rules.ts'
 import { checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { validate } from '../../data/schema.ts'
-import { isTransient } from '../../data/waiting.ts'
 import { decodeFailure, type FailureRecord, failureRecord, isReported } from '../failure-record.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueDefinition } from '../queue.ts'
@@ -146,12 +145,12 @@ export class NoticeWorker<Value> implements Worker {
         await this.#parts.driver.messages.reportDeaths?.({ name, rules: RULES }, NO_OPTIONS)
         break
       } catch (error) {
-        if (!(isWarned || isTransient(error) || signal.aborted || isTroupeError(error, 'OUTCOME_UNKNOWN'))) {
+        if (!(isWarned || isTransient(error) || signal.aborted)) {
           isWarned = true
           this.#warn('are not reported yet', error)
         }
       }
-      await pauseUnlessAborted(this.#parts, pauseLength(PAUSES, round), signal)
+      await pauseUnlessAborted(this.#parts, retryDelay(this.#parts, round, PAUSES), signal)
     }
     return !signal.aborted
   }

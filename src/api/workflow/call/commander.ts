@@ -5,13 +5,14 @@ import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
+import { isTransient, retryDelay } from '../../../call/retry.ts'
 import type { CallOptions, Shards } from '../../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import { nameFrom } from '../../../contract/convention/spread.ts'
 import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { writeTraceparent } from '../../../telemetry/span.ts'
 import { traceWork } from '../../../telemetry/trace/traced-work.ts'
-import { AGAIN_MS, endOfCall, isTransient, within } from '../../data/waiting.ts'
+import { endOfCall, within } from '../../data/waiting.ts'
 import type { EntityRouter } from '../../entity/call/router.ts'
 import type { EntityNetwork } from '../../entity/peer/network.ts'
 import type { End } from '../history/changes.ts'
@@ -150,7 +151,7 @@ export class Commander {
         const isUnknown = isTroupeError(error) && error.outcome === 'unknown'
         mayHaveApplied ||= isUnknown || (!isDirect && this.programs > 0)
         if (isGivenUp || clock.now() >= deadline) throw this.#gaveUp(id, command, error, mayHaveApplied)
-        if (!isTroupeError(error, 'TIMEOUT')) await pause(this.#parts, AGAIN_MS)
+        if (!isTroupeError(error, 'TIMEOUT')) await pause(this.#parts, retryDelay(this.#parts, round))
       }
     }
   }
@@ -162,7 +163,7 @@ export class Commander {
     let mayHaveApplied = false
     signal?.throwIfAborted()
     if (this.#posted !== undefined) await this.#posted.awaitSignals(id, options)
-    for (; ; await pause(this.#parts, AGAIN_MS)) {
+    for (let round = 0; ; await pause(this.#parts, retryDelay(this.#parts, round++))) {
       const call = { timeout: Math.max(1, Math.min(LONGEST_MS, deadline - clock.now())), ...(signal && { signal }) }
       const hadPrograms = this.programs > 0
       try {
@@ -247,7 +248,7 @@ export class Commander {
           `${this.store.nameOf(id)} did not end within ${timeout} ms, and goes on: wait again`,
         )
       if (isAsked || (isFaked && round === 0)) continue
-      await pause(this.#parts, left(this.programs > 0 ? AGAIN_MS : POLL_MS), signal)
+      await pause(this.#parts, left(this.programs > 0 ? retryDelay(this.#parts, round) : POLL_MS), signal)
     }
   }
 

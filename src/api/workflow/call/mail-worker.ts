@@ -1,5 +1,6 @@
 /** Takes the messages of a workflow: starts runs, brings commands to their owners, and serves the gates. */
 
+import { withJitter } from '../../../base/backoff.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { messageOf } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
@@ -24,7 +25,7 @@ import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
 
 const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
-const AGAIN_MS: Millis = 5000
+const TICK_EVERY_MS: Millis = 5000
 /** An alarm that comes less than this too early wakes its run, because clocks differ. */
 const EARLY_MS: Millis = 1000
 
@@ -59,7 +60,7 @@ export class MailWorker {
       return isDone
     }
     while (!parts.ending.aborted && !(await tickAll().catch(() => false)))
-      await pauseUnlessAborted(parts, AGAIN_MS, parts.ending)
+      await pauseUnlessAborted(parts, withJitter(TICK_EVERY_MS, parts.random), parts.ending)
   }
 
   /** All messages of a schedule have the same key, so their runs are named after the schedule and the time. */

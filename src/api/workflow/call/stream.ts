@@ -1,8 +1,7 @@
 /** Reads the stream of a run from any offset, and follows it to the run's end. */
 
-import { pause } from '../../../call/pause.ts'
+import { IDEMPOTENT, retry } from '../../../call/retry.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { AGAIN_MS, isTransient } from '../../data/waiting.ts'
 import type { RunStreamEntry } from '../definition/handle.ts'
 import { notFound } from '../history/commands.ts'
 import { hasEnded } from '../history/head.ts'
@@ -18,11 +17,7 @@ export async function* readStream(
 ): AsyncGenerator<RunStreamEntry> {
   const { store } = commander
   const retrying = <Result>(read: () => Promise<Result>): Promise<Result> =>
-    read().catch(async (error: unknown) => {
-      if (!isTransient(error)) throw error
-      await pause(store.parts, AGAIN_MS, options.signal)
-      return retrying(read)
-    })
+    retry(store.parts, IDEMPOTENT, options.signal, read)
   for (let [offset, page] = [from, 0]; ; await commander.awaitEntry(id, offset, options)) {
     const head = await retrying(() => commander.headOf(id, options))
     if (head === undefined) throw notFound(store.nameOf(id))

@@ -5,8 +5,8 @@
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { pause } from '../../../call/pause.ts'
+import { isOutage, isTransient, retryDelay } from '../../../call/retry.ts'
 import type { CallOptions, Revision, TransactionEffect } from '../../../contract/contract.ts'
-import { AGAIN_MS, isTransient } from '../../data/waiting.ts'
 import { isKeyConflict } from '../../message/settlement.ts'
 import { Draft } from './draft.ts'
 import type { Head } from './head.ts'
@@ -65,6 +65,8 @@ export class RunLog {
   #isKnown = false
   #pending: Pending[] = []
   #isWriting = false
+  /** The failures since the last successful write. */
+  #failures = 0
 
   /** @param changed called after each commit or attempt of one, before its callers learn of it */
   constructor(store: RunStore, id: string, writer: Writer, changed: () => void = () => {}) {
@@ -108,8 +110,10 @@ export class RunLog {
     while (this.#pending.length > 0) {
       const taken: Pending[] = []
       try {
-        if (await this.#writeSome(taken)) for (const { resolve, result } of taken) resolve(result)
-        else this.#pending.unshift(...taken)
+        if (await this.#writeSome(taken)) {
+          this.#failures = 0
+          for (const { resolve, result } of taken) resolve(result)
+        } else this.#pending.unshift(...taken)
       } catch (error) {
         await this.#failed(error, taken)
       }
@@ -176,7 +180,7 @@ export class RunLog {
   async #afterRefusal(error: unknown, hasEffects: boolean): Promise<void> {
     if (!isKeyConflict(error)) {
       if (!isTransient(error) || !this.#writer.isHeld || (hasEffects && isTroupeError(error, 'FULL'))) throw error
-      await pause(this.#store.parts, AGAIN_MS)
+      await pause(this.#store.parts, retryDelay(this.#store.parts, this.#failures++))
     }
     const { revision } = this.#stored
     await this.#read()
@@ -186,13 +190,12 @@ export class RunLog {
 
   /** An outage delays all changes, until the writer gives up. */
   async #failed(error: unknown, taken: readonly Pending[]): Promise<void> {
-    const isOutage = isTransient(error) && !isTroupeError(error, 'FULL')
-    if (isOutage && this.#writer.isHeld) {
+    if (isOutage(error) && this.#writer.isHeld) {
       this.#pending.unshift(...taken)
-      return pause(this.#store.parts, AGAIN_MS)
+      return pause(this.#store.parts, retryDelay(this.#store.parts, this.#failures++))
     }
     for (const { reject, doubt } of taken.length > 0 ? taken : this.#pending.splice(0))
-      reject(isOutage ? (doubt ?? error) : error)
+      reject(isOutage(error) ? (doubt ?? error) : error)
   }
 
   async #read(): Promise<void> {

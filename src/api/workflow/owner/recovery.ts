@@ -1,8 +1,10 @@
 /** Finds and loads the interrupted runs of a shard that this program has taken over. */
 
+import { withJitter } from '../../../base/backoff.ts'
 import { messageOf } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
+import { LONG_PAUSES, retry } from '../../../call/retry.ts'
 import type { Shards } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { endOfPrefix } from '../../data/key.ts'
@@ -11,7 +13,8 @@ import { INDEX, indexPrefix, reindex, summaryOf } from '../history/index-entry.t
 import { RunLog, type Writer } from '../history/run-log.ts'
 import type { Home } from './resident.ts'
 
-const AGAIN_MS: Millis = 1000
+/** The longest pause before a run that could not be loaded gets another try. */
+const RELOAD_MS: Millis = 60_000
 /** How many interrupted runs are loaded at once. */
 const RECOVERED_AT_ONCE = 64
 
@@ -34,13 +37,10 @@ export class Recovery {
   /** Continues the runs that the former owner has left. A paused run gets another try, because this code may fit it. */
   async all(): Promise<void> {
     const seen = new Set<string>()
-    while (this.#home.writer.isHeld) {
-      try {
-        return await this.#scan(seen)
-      } catch {
-        await pause(this.#home.parts, AGAIN_MS)
-      }
-    }
+    const { parts, writer } = this.#home
+    await retry(parts, { ...LONG_PAUSES, isTransient: () => true }, undefined, async () => {
+      if (writer.isHeld) await this.#scan(seen)
+    })
   }
 
   /** Reads the entries of the index that lie in this shard. */
@@ -70,7 +70,7 @@ export class Recovery {
     } catch (error) {
       if (!this.#runs.has(id)) return
       this.#home.observer.warn(id, 'RUN_INTERRUPTED', `the run cannot be loaded: ${messageOf(error)}`)
-      void pause(this.#home.parts, 60 * AGAIN_MS).then(() => this.one(id))
+      void pause(this.#home.parts, withJitter(RELOAD_MS, this.#home.parts.random)).then(() => this.one(id))
     }
   }
 

@@ -1,9 +1,11 @@
 /** The runs of a workflow in one shard, while this program owns it. */
 
+import { withJitter } from '../../../base/backoff.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
+import { LONG_PAUSES } from '../../../call/retry.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import type { OwnedShard, Residents } from '../../entity/owner/owned-shard.ts'
@@ -27,7 +29,7 @@ import { type Home, Resident } from './resident.ts'
 /** The calls that the owner of a shard answers. Both can be repeated. A question follows `NO_COMMAND` as a second argument. */
 export const COMMAND = 'command'
 export const AWAIT_END = 'result'
-const AGAIN_MS: Millis = 1000
+const OFFER_EVERY_MS: Millis = 1000
 
 /** Ends a call that waits for a change of its run. Returns false if the call goes on waiting. */
 type Look = (head: Head, history?: RunHistory) => boolean
@@ -134,7 +136,7 @@ export class ShardRuns implements Residents, Home {
   /** The newer program may start later, or fail to get the shard at first. */
   yieldToNewer(): void {
     const offer = async (): Promise<void> => {
-      for (; this.writer.isHeld; await pause(this.parts, AGAIN_MS)) this.#shard.yields()
+      for (; this.writer.isHeld; await pause(this.parts, OFFER_EVERY_MS)) this.#shard.yields()
     }
     if (!this.#isYielding) void offer()
     this.#isYielding = true
@@ -146,8 +148,9 @@ export class ShardRuns implements Residents, Home {
     if (resident?.log !== log || !this.writer.isHeld) return
     this.observer.warn(id, 'RUN_INTERRUPTED', `a commit has failed, and the run tries again: ${messageOf(error)}`)
     this.#drop(resident, error)
+    const delay = withJitter(LONG_PAUSES.longestMs, this.parts.random)
     // Wait for the commands that the log still commits.
-    void Promise.allSettled([log.write({ plan: () => {} }), pause(this.parts, AGAIN_MS)]).then(() =>
+    void Promise.allSettled([log.write({ plan: () => {} }), pause(this.parts, delay)]).then(() =>
       this.#recovery.one(id),
     )
   }

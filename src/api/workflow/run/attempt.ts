@@ -1,6 +1,7 @@
 /** One attempt of a step: runs its function as a transaction, whose commit is the step's record. */
 
 import { invalidArgument } from '../../../base/argument.ts'
+import { withJitter } from '../../../base/backoff.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import type { Clock, Millis, Timer } from '../../../base/time.ts'
@@ -207,7 +208,7 @@ export class StepAttempt {
         if (!isTroupeError(error, 'FULL') || this.#abortion !== undefined || this.#ports.isLeaving()) throw error
         this.#ports.warn(`${title} waits with its commit: ${error.message}`)
       }
-      await pause(this.#ports.parts, FULL_PAUSE_MS)
+      await pause(this.#ports.parts, withJitter(FULL_PAUSE_MS, this.#ports.parts.random))
     }
   }
 

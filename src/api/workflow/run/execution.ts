@@ -1,5 +1,6 @@
 /** Executes a run: lets its code catch up with the history, then does the work that its open calls ask for. */
 
+import { withJitter } from '../../../base/backoff.ts'
 import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer, WallMillis } from '../../../base/time.ts'
@@ -26,7 +27,7 @@ import { OwnCommit } from './own-commit.ts'
 import { Replay } from './replay.ts'
 
 /** The pause before a step begins again that the runtime has kept from its work. */
-const AGAIN_MS: Millis = 200
+const RETRY_DELAY_MS: Millis = 200
 const SHOWN_WAITS = 10
 /** A fresh history shows so many of the signals that losers of races have taken, with values up to this size. */
 const TAKEN = { signals: 20, bytes: 16_384 } as const
@@ -261,7 +262,7 @@ export class Execution {
     else if (!this.#hasPlace(call)) this.#askForPlace(call)
     else {
       survey.isActive = true
-      if (!this.#host.mayBegin(this.#log.id)) survey.wakeAt = Math.min(survey.wakeAt, survey.now + AGAIN_MS)
+      if (!this.#host.mayBegin(this.#log.id)) survey.wakeAt = Math.min(survey.wakeAt, survey.now + RETRY_DELAY_MS)
       else if (this.#log.head?.state === 'running') this.#attempt(call, work).catch((error) => this.#broke(error))
     }
     const { cancellation } = call.scope
@@ -306,7 +307,7 @@ export class Execution {
       this.#done()
     }
     if (isRecorded) return
-    await pause(this.#host.parts, AGAIN_MS)
+    await pause(this.#host.parts, withJitter(RETRY_DELAY_MS, this.#host.parts.random))
     call.isBusy = false
     this.poke()
   }

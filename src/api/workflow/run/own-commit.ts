@@ -5,12 +5,13 @@
 
 import { invalidArgument } from '../../../base/argument.ts'
 import { required } from '../../../base/assert.ts'
+import type { Pauses } from '../../../base/backoff.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
+import { isTransient, retryDelay } from '../../../call/retry.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
-import { isTransient } from '../../data/waiting.ts'
 import type { TransactionParts } from '../../message/transaction-run.ts'
 import { PLACEMENT } from '../history/mail.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
@@ -20,7 +21,7 @@ import { derived } from '../history/values.ts'
 const CLAIMS = `troupe/workflow/step@${PLACEMENT}`
 /** How long a claim outlasts the record of its step, to refuse the statements that are still on their way. */
 const KEEP_MS: Millis = 86_400_000
-const AGAIN_MS: Millis = 500
+const PAUSES: Pauses = { firstMs: 125, longestMs: 500 }
 /** The first byte of a claim says that it consists of plain bytes. The second one is 1 if a result follows. */
 const HEAD_BYTES = 2
 
@@ -112,9 +113,10 @@ export class OwnCommit {
 
   /** An outage is no failure of the step. */
   async #repeat(isDone: () => Promise<boolean>): Promise<void> {
-    while (!(await isDone().catch((error: unknown) => (isTransient(error) ? false : Promise.reject(error))))) {
+    for (let failures = 0; ; failures++) {
+      if (await isDone().catch((error: unknown) => (isTransient(error) ? false : Promise.reject(error)))) return
       if (this.#ports.isLeaving()) throw this.#moved()
-      await pause(this.#ports.parts, AGAIN_MS)
+      await pause(this.#ports.parts, retryDelay(this.#ports.parts, failures, PAUSES))
     }
   }
 
