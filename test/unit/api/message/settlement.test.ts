@@ -88,10 +88,11 @@ test('if the answer to an acknowledgement is lost and the lease then ends, the w
   const lost = new AbortController()
   lost.abort(new TroupeError('LEASE_LOST', 'out of touch'))
   const { time, driver } = openWorld()
+  const random = new SeededRandom(7)
   const ends = { committed: 'is done', 'not-committed': 'LEASE_LOST', unknown: 'OUTCOME_UNKNOWN' } as const
   for (const [outcome, end] of Object.entries(ends)) {
     const asked = { ...driver, outcome: async () => outcome as keyof typeof ends }
-    const parts = { driver: asked, clock: time, scheduler: time } as unknown as MessageParts
+    const parts = { driver: asked, clock: time, scheduler: time, random } as unknown as MessageParts
     const settled = settleReliably(parts, { lost: lost.signal }, () => Promise.reject(doubt))
     expect(
       await settled.then(

@@ -30,6 +30,7 @@ const ports = {
   driver: completeDriver(memoryDriver()),
 }
 const unused = {
+  random: ports.random,
   trimmer: new Trimmer({ ...ports, closed: ending }),
   computations: new Computations({ ...ports, codec, closed: ending }),
 }
