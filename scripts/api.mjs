@@ -13,10 +13,10 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const update = process.argv.includes('--update')
 const packageJsonFullPath = join(root, 'package.json')
 
-/** @type {{ exports: Record<string, string | { types: string }> }} */
+/** @type {{ exports: Record<string, string | { types: { default: string } }> }} */
 const { exports } = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
 const entries = Object.values(exports).flatMap((target) =>
-  typeof target === 'string' ? [] : [join(root, 'dist/entry', basename(target.types))],
+  typeof target === 'string' ? [] : [join(root, 'dist/entry', basename(target.types.default))],
 )
 // `troupe` also exports all types of the driver contract, without naming them.
 const contract = join(root, 'dist/contract/facet')

@@ -217,20 +217,27 @@ async function writeEngineSource() {
   write(`bundle/${ENGINE_SOURCE}.cjs`, `${comment}\nexports.ENGINE_SOURCE = '${packed.toString('base64')}'\n`)
 }
 
-/** Writes the declarations that the entries reach. They share one folder, because each folder takes 4 kB. */
+/**
+ * Writes the declarations that the entries reach. They share one folder, because each folder takes 4 kB. They are
+ * CommonJS, which both formats can import. Entries and integrations are ES modules as well, because a framework may have
+ * other types for `import`, or none for `require`.
+ */
 function writeTypes() {
   const flat = (/** @type {string} */ module) => module.replace(/^entry\//, '').replaceAll('/', '_')
+  const isDual = (/** @type {string} */ module) => /^(entry|integration)\//.test(module)
   const modules = new Set(libraries.map((name) => `entry/${name}`))
   for (const module of modules) {
     const file = `src/${module}.ts`
     const { code, errors } = isolatedDeclarationSync(file, read(file), { stripInternal: true })
     if (errors.length > 0) throw new Error(`${file}: ${errors.map(({ message }) => message).join('\n')}`)
-    const linked = code.replace(/(?<=["'])(\.\.?\/[\w./-]+)\.ts(?=["'])/g, (_, path) => {
-      const imported = posix.join(posix.dirname(module), path)
-      modules.add(imported)
-      return `./${flat(imported)}.ts`
-    })
-    write(`bundle/types/${flat(module)}.d.ts`, linked)
+    const linked = (/** @type {'js' | 'cjs'} */ extension) =>
+      code.replace(/(?<=["'])(\.\.?\/[\w./-]+)\.ts(?=["'])/g, (_, path) => {
+        const imported = posix.join(posix.dirname(module), path)
+        modules.add(imported)
+        return `./${flat(imported)}.${isDual(imported) ? extension : 'cjs'}`
+      })
+    write(`bundle/types/${flat(module)}.d.cts`, linked('cjs'))
+    if (isDual(module)) write(`bundle/types/${flat(module)}.d.ts`, linked('js'))
   }
 }
 

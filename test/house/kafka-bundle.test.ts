@@ -21,8 +21,8 @@ test("`troupe/kafka` has Kafka's client, `troupe` loads none of it, and no type 
   const hasClient = (entry: string): boolean => [...loadedWith(entry)].some((file) => read(file).includes('PLT_KFK_'))
   expect(['kafka.mjs', 'kafka.cjs', 'index.mjs', 'index.cjs'].map(hasClient)).toEqual([true, true, false, false])
   const types = readdirSync(join(root, 'bundle/types')).filter((name) => name.startsWith('adapter_kafka_'))
-  const files = types.filter((file) => file.endsWith('.ts'))
-  expect(files.filter((file) => read(`types/${file}`).includes('@platformatic'))).toEqual([])
+  expect(types).not.toEqual([])
+  expect(types.filter((file) => read(`types/${file}`).includes('@platformatic'))).toEqual([])
 })
 
 test.each(['kafka.mjs', 'kafka.cjs'])(

@@ -8,6 +8,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const project = join(root, 'temp', 'consumer')
 const PROGRAM = `
 import { defineMap, open, type Troupe } from 'troupe'
+export type { Driver } from 'troupe/driver'
 export async function main(): Promise<number | undefined> {
   const troupe: Troupe = await open()
   const entry = await troupe.map(defineMap<number>('visits')).get('all')
@@ -30,6 +31,7 @@ afterAll(() => rmSync(project, { recursive: true, force: true }))
 test.each([
   ['an ES module under node16', 'main.mts', 'node16 --moduleResolution node16'],
   ['an ES module under nodenext', 'main.mts', 'nodenext --moduleResolution nodenext'],
+  ['a CommonJS module under node16', 'main.cts', 'node16 --moduleResolution node16'],
   ['a CommonJS module under nodenext', 'main.cts', 'nodenext --moduleResolution nodenext'],
   ['what a bundler takes', 'main.mts', 'esnext --moduleResolution bundler'],
   ['a CommonJS module that knows no exports', 'main.cts', `commonjs ${OLD} --ignoreDeprecations 6.0`],
