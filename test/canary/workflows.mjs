@@ -1,7 +1,7 @@
 /** Planted bugs of workflows; see `canaries.mjs`. */
 
 const OPTIONS = ['--workload', 'workflows']
-/** The bugs with these options revert the fixes of faults that Troupe once had. */
+/** Each bug with these options breaks a rule that the workload `runs` checks. */
 const RANDOM = ['--workload', 'runs']
 
 export const WORKFLOWS = [
