@@ -5,9 +5,13 @@ import type { MarkdownOptions, MarkdownRenderer } from 'vitepress'
 
 type Token = ReturnType<MarkdownRenderer['parse']>[number]
 
+/** The pages on which each row has an anchor, so that the search for a name leads to its row. */
+export const CATALOGUES = /^reference\/(errors|options|metrics|operate\/warnings)\.md$/
+
 export const MARKDOWN: MarkdownOptions = {
   anchor: { slugify: slug },
   attrs: { disable: true },
+  theme: { light: 'github-light-default', dark: 'github-dark-default' },
   linkify: false,
   config(markdown) {
     const { rules } = markdown.renderer
@@ -19,6 +23,10 @@ export const MARKDOWN: MarkdownOptions = {
     }
     // Without `v-pre`, Vue would evaluate `{{ … }}`.
     rules.code_inline = (tokens, at) => `<code v-pre>${markdown.utils.escapeHtml(tokens[at]?.content ?? '')}</code>`
+    rules.tr_open = (tokens, at, _, env) => {
+      const [, name] = /^`(\w+)`$/.exec(tokens[at + 2]?.content ?? '') ?? []
+      return name !== undefined && CATALOGUES.test(env.relativePath) ? `<tr id="${slug(name)}">` : '<tr>'
+    }
     rules.table_open = (tokens, at) => {
       const end = tokens.findIndex(({ type }, index) => index > at && type === 'table_close')
       return `<table tabindex="0" class="${layOut(tokens.slice(at, end))}">`

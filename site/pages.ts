@@ -13,11 +13,10 @@ const RENAMED: Readonly<Record<string, string>> = {
   'docs/acceptance.md': 'reference/acceptance.md',
   'README.md': 'project/readme.md',
 }
-const IMAGE = /\.(png|svg)$/
+/** The site serves these files as they are. */
+const ASSET = /\.(png|svg|json)$/
 /** Matches code too, so that nothing in it counts as a link. */
 const CODE_OR_LINK = /^ *```.*?^ *```|`[^`\n]*`|\]\(([^)\s:#]+)(#[^)\s]*)?\)/gms
-/** Colours would make a longer file slow to build and to load. */
-const MAX_HIGHLIGHTED_LENGTH = 20_000
 
 export function read(file: string): string {
   return readFileSync(join(ROOT, file), 'utf8').replaceAll('\r\n', '\n')
@@ -25,7 +24,7 @@ export function read(file: string): string {
 
 /** Returns the path in the site for a path in the repository. */
 export function pathOf(file: string): string {
-  if (IMAGE.test(file)) return `images/${file}`
+  if (ASSET.test(file)) return `files/${file}`
   if (!file.endsWith('.md')) return `source/${file.replace(/\/$/, '').replaceAll('.', '-')}.md`
   const path = file.includes('/') ? file.replace(/^docs\//, '') : `project/${file.toLowerCase()}`
   return RENAMED[file] ?? path.replace('README.md', 'index.md')
@@ -43,7 +42,7 @@ export function collectPages(): ReadonlyMap<string, string | Buffer> {
       files.add(target)
       return `](./${posix.relative(posix.dirname(path), pathOf(target))}${anchor})`
     }
-    pages.set(path, IMAGE.test(file) ? readFileSync(join(ROOT, file)) : markdownOf(file, relink))
+    pages.set(path, ASSET.test(file) ? readFileSync(join(ROOT, file)) : markdownOf(file, relink))
   }
   return pages
 }
@@ -57,7 +56,7 @@ function markdownOf(file: string, relink: (match: string) => string): string {
     return `# \`${file}\`\n\n${links.join('\n')}\n`.replace(CODE_OR_LINK, relink)
   }
   const code = read(file).trimEnd()
-  const [, language = 'text'] = /\.m?(ts|js|json|ya?ml|py|go|sh)$/.exec(file) ?? []
+  const [, language = 'text'] = /\.m?(ts|js|ya?ml|py|go|sh)$/.exec(file) ?? []
   const fence = '`````'
-  return `# \`${file}\`\n\n${fence}${code.length > MAX_HIGHLIGHTED_LENGTH ? 'text' : language}\n${code}\n${fence}\n`
+  return `# \`${file}\`\n\n${fence}${language}\n${code}\n${fence}\n`
 }

@@ -1,6 +1,7 @@
-/** The search, which runs in the browser. VitePress sends these functions there as text, so they use no outer names. */
+/** The search runs in the browser. The functions in `miniSearch` get there as text, so they use no outer names. */
 
 import type { DefaultTheme } from 'vitepress'
+import { CATALOGUES } from './markdown.ts'
 
 /** Drops the small words of a question, and the endings of the others: "retries" finds "retry". */
 function processTerm(term: string): string | undefined {
@@ -21,12 +22,16 @@ export const SEARCH: DefaultTheme.LocalSearchOptions = {
       boostDocument: (id: string) => (id.includes('/guide/') ? 2 : id.includes('/api/') ? 0.6 : 1),
     },
   },
-  _render(text, env, markdown) {
-    const path = env.relativePath
-    if (!/^(guide|reference|examples)\/|security/.test(path) || /^(guide|reference)\/index|acceptance/.test(path))
-      return ''
-    // These headings recur on many pages, and would only crowd the results.
-    const content = text.replace(/^## Next steps.*/ms, '').replace(/^#+ (.*Parameters|Returns|Throws|Examples?)$/gm, '')
-    return markdown.render(content.replace(/^```\w+/gm, '```text'), env)
-  },
+  _render: (text, env, markdown) => markdown.render(searchableText(env.relativePath, text), env),
+}
+
+function searchableText(path: string, text: string): string {
+  if (!/^(guide|reference|examples)\/|security/.test(path) || /^(guide|reference)\/(index|acceptance)/.test(path))
+    return ''
+  const sections = CATALOGUES.test(path) ? text.replace(/^\| `(\w+)` \|/gm, '\n### $1\n') : text
+  // Headings that recur on many pages would only crowd the results, and code needs no colours here.
+  return sections
+    .replace(/^## Next steps.*/ms, '')
+    .replace(/^#+ (.*Parameters|Call Signature|Returns|Throws|Examples?)$/gm, '')
+    .replace(/^```\w+/gm, '```text')
 }

@@ -114,6 +114,14 @@ describe.skipIf(browserPath === undefined)('the site of the manual', () => {
     expect(links.map((link) => link?.split('#')[0])).toContain(`/manual/guide/${guide}.html`)
   })
 
+  test('the search for an error code leads to its row in the reference', async () => {
+    const page = await visit('guide/')
+    await page.getByRole('button', { name: 'Search' }).click()
+    await page.locator('#localsearch-input').fill('NO_QUORUM')
+    await page.locator('a.result[href$="errors.html#no_quorum"]').click()
+    expect(await page.locator('tr#no_quorum').innerText()).toContain('majority')
+  })
+
   test('no guide is wider than a phone, and each diagram is drawn', async () => {
     const page = await visit('', PHONE)
     const wide = []
@@ -147,7 +155,7 @@ describe.skipIf(browserPath === undefined)('the site of the manual', () => {
     const textAt = async (path: string) => (await fetch(address + path)).text()
     const paths = Array.from((await textAt('llms.txt')).matchAll(/\]\((.+?)\)/g), ([, path = '']) => path)
     expect(paths).toEqual(expect.arrayContaining(GUIDES.map((guide) => guide.replace('docs/', ''))))
-    for (const path of paths) expect(await textAt(path)).toMatch(/^# /m)
+    for (const path of paths.filter((each) => each.endsWith('.md'))) expect(await textAt(path)).toMatch(/^# /m)
   })
 
   // `npm run check` cannot do this without the site's packages.

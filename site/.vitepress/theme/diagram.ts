@@ -9,7 +9,11 @@ export const Diagram = defineComponent(
     const redraw = async (): Promise<void> => {
       // The search mounts pages outside the document, only to read their text.
       const element = figure.value
-      if (element?.isConnected) element.innerHTML = await draw(decodeURIComponent(props.source), isDark.value)
+      if (!element?.isConnected) return
+      const isFirst = element.childElementCount === 0
+      element.innerHTML = await draw(decodeURIComponent(props.source), isDark.value)
+      // The new diagram has pushed the heading of the address down.
+      if (isFirst) document.getElementById(location.hash.slice(1))?.scrollIntoView()
     }
     onMounted(() => watch(isDark, redraw, { immediate: true }))
     return () => h('figure', { class: 'diagram', ref: figure })
@@ -26,7 +30,7 @@ async function draw(source: string, darkMode: boolean): Promise<string> {
     theme: 'base',
     fontFamily: css('--vp-font-family-base'),
     flowchart: { nodeSpacing: 20, rankSpacing: 36, padding: 10, subGraphTitleMargin: { top: 4, bottom: 8 } },
-    sequence: { mirrorActors: false, width: 84, height: 44, actorMargin: 14, diagramMarginX: 4 },
+    sequence: { mirrorActors: false, messageAlign: 'left', width: 84, height: 44, actorMargin: 14, diagramMarginX: 4 },
     themeVariables: {
       darkMode,
       background: css('--vp-c-bg'),
