@@ -119,7 +119,7 @@ describe.skipIf(browserPath === undefined)('the site of the manual', () => {
     await page.getByRole('button', { name: 'Search' }).click()
     await page.locator('#localsearch-input').fill('NO_QUORUM')
     await page.locator('a.result[href$="errors.html#no_quorum"]').click()
-    expect(await page.locator('tr#no_quorum').innerText()).toContain('majority')
+    expect(await page.locator('tr#no_quorum').textContent()).toContain('majority')
   })
 
   test('no guide is wider than a phone, and each diagram is drawn', async () => {
