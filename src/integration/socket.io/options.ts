@@ -61,7 +61,7 @@ export function settingsOf(troupe: Troupe, options: AdapterOptions): Settings {
     'heartbeatTimeout',
     silence,
     2 * heartbeatInterval,
-    Number.MAX_SAFE_INTEGER,
+    Number.POSITIVE_INFINITY,
   )
   checkFunction('onError', onError)
   const rules: TopicOptions = {

@@ -40,7 +40,7 @@ const CALLS: [string, Attempt][] = [
   ],
   ['the options of map.get must be an object, got 5', (troupe) => troupe.map(users).get('ann', bad(5))],
   [
-    '`timeout` must be a number of milliseconds above 0, or Infinity, got -5',
+    "`timeout` must be a duration above 0 (milliseconds, or a text such as '5s'), or Infinity, got -5",
     (troupe) => troupe.map(users).get('ann', { timeout: -5 }),
   ],
   [
@@ -48,7 +48,7 @@ const CALLS: [string, Attempt][] = [
     (troupe) => troupe.map(users).get('ann', { signal: bad(new AbortController()) }),
   ],
   [
-    "`read` must be 'linearizable', 'local' or { maxStalenessMs: milliseconds }, got 'stale'",
+    "`read` must be 'linearizable', 'local' or { maxStaleness }, got 'stale'",
     (troupe) => troupe.map(users).get('ann', { read: bad('stale') }),
   ],
   [
@@ -125,7 +125,7 @@ const CALLS: [string, Attempt][] = [
   ],
   ["the name of a lock must be a string of at least 1 character, got ''", (troupe) => troupe.lock('')],
   [
-    '`ttl` must be a number of milliseconds from 1000 to 4398046511104 (139 years), got 10',
+    "`ttl` must be a duration from 1s to 139 years (milliseconds, or a text such as '5s'), got 10",
     (troupe) => troupe.lock('nightly', { ttl: 10 }),
   ],
   ['`permits` must be an integer from 1 to 4294967294, got 0', (troupe) => troupe.semaphore('api', 0)],

@@ -40,10 +40,10 @@ test.each<[object, RegExp]>([
   [{ version: 0 }, /`version`/],
   [{ version: 2 ** 32 }, /`version`/],
   [{ errors: Error }, /`errors`/],
-  [{ timeout: '1d' }, /`timeout`/],
+  [{ timeout: '1 day' }, /`timeout`/],
   [{ timeout: 0 }, /`timeout`/],
-  [{ keep: 0 }, /`keep`/],
-  [{ keep: TTL_LIMIT_MS + 1 }, /`keep`/],
+  [{ retention: 0 }, /`retention`/],
+  [{ retention: TTL_LIMIT_MS + 1 }, /`retention`/],
   [{ key: 'id' }, /`key`/],
   [{ runs: 5 }, /runs/],
   [{ runs: null }, /runs/],
@@ -171,7 +171,7 @@ test.each<[string, RegExp, (run: WorkflowRun) => unknown]>([
   ['INVALID_ARGUMENT', /no option 'retries'/, (run) => run.step('a', work, bad({ retries: 1 }))],
   ['INVALID_ARGUMENT', /maxAttempts/, (run) => run.step('a', work, { maxAttempts: 0 })],
   ['INVALID_ARGUMENT', /retry/, (run) => run.step('a', work, { retry: bad(1000) })],
-  ['INVALID_ARGUMENT', /timeout/, (run) => run.step('a', work, { timeout: 0 })],
+  ['INVALID_ARGUMENT', /attemptTimeout/, (run) => run.step('a', work, { attemptTimeout: 0 })],
   ['INVALID_ARGUMENT', /undo/, (run) => run.step('a', work, { undo: bad('refund') })],
   ['INVALID_ARGUMENT', /uncancellable/, (run) => run.step('a', work, { uncancellable: bad(1) })],
   [
@@ -182,7 +182,7 @@ test.each<[string, RegExp, (run: WorkflowRun) => unknown]>([
   ['TOO_LARGE', /result of step 'a' cannot be stored/, (run) => run.step('a', () => sized(1_000_001))],
   ['TOO_LARGE', /step 'write' may have at most 1000/, (run) => writing(run, 1001)],
   ['TIMEOUT', /step 'a' did not finish/, (run) => run.step('a', never, { timeout: 10, maxAttempts: 1 })],
-  ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(bad('1d'))],
+  ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(bad('1 day'))],
   ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(Number.NaN)],
   ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(LONGEST_MS + 1)],
   ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(new Date('never'))],
@@ -259,7 +259,7 @@ test('names and values of exactly their limits pass through a child, a fresh his
     return Promise.race([run.signal(label), run.sleep(LONGEST_MS), run.sleep(new Date(LATEST_MS))])
   }
   const options = {
-    keep: TTL_LIMIT_MS,
+    retention: TTL_LIMIT_MS,
     version: 2 ** 32 - 1,
     key: () => label,
     steps: { perKey: { concurrency: 10_000 } },

@@ -242,5 +242,5 @@ test('a wrong argument is refused at once', async () => {
   expect(() => createAdapter(Promise.resolve(troupe) as never)).toThrow('`await open()`')
   expect(() => createAdapter(troupe, { key: 'a' } as never)).toThrow("has no option 'key'")
   expect(() => createAdapter(troupe, { name: 'a b' })).toThrow('the name of a topic')
-  expect(() => createAdapter(troupe, { heartbeatTimeout: 1000 })).toThrow('at least 2000')
+  expect(() => createAdapter(troupe, { heartbeatTimeout: 1000 })).toThrow('at least 2s')
 })

@@ -55,9 +55,9 @@ describe('expiry', () => {
     expect((await map.update('a', () => 6, { ttl: 70 })).ttl).toBe(70)
   })
 
-  test.each([0, -1, 0.5, Number.NaN, Date.UTC(2030, 0), '60s', null])('a `ttl` of %s is refused', async (ttl) => {
+  test.each([0, -1, 0.5, Number.NaN, Date.UTC(2030, 0), '60', null])('a `ttl` of %s is refused', async (ttl) => {
     const map = begin().troupe.map(counts)
-    const refusal = coded('INVALID_ARGUMENT', /`ttl` must be a number of milliseconds from 1 to/)
+    const refusal = coded('INVALID_ARGUMENT', /`ttl` must be a duration from 1ms to/)
     await expect(map.set('a', 1, { ttl: ttl as number })).rejects.toMatchObject(refusal)
     await expect(map.touch('a', ttl as number)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
     expect(() => defineMap('a', { ttl: ttl as number })).toThrow(expect.objectContaining(refusal))

@@ -494,7 +494,7 @@ describe('lock', () => {
     ['lock', 'NAME is missing'],
     ['lock nightly true', 'put -- before a command'],
     ['lock nightly --', '-- must be followed by a command'],
-    ['lock nightly --ttl 10ms -- true', '`ttl` must be a number of milliseconds from 1000'],
+    ['lock nightly --ttl 10ms -- true', '`ttl` must be a duration from 1s'],
     ['locks --watch', '--watch needs NAME'],
   ])('the command line is refused with an error that names the mistake: troupe %s: %s', async (line, says) => {
     const terminal = new FakeTerminal()

@@ -1,0 +1,378 @@
+/** Each place that takes a duration, and each former name of an option. */
+
+import { expect, test } from 'vitest'
+import { parseOptions } from '../../../../src/api/runtime/options.ts'
+import { ignoring } from '../../../../src/base/error.ts'
+import { SeededRandom } from '../../../../src/base/random.ts'
+import {
+  type ActorSelf,
+  type CallOptions,
+  type Duration,
+  defineActor,
+  defineDynamicSupervisor,
+  defineEntity,
+  defineMachine,
+  defineMap,
+  defineQueue,
+  defineSupervisor,
+  defineTask,
+  defineTopic,
+  defineWorkflow,
+  exponentialDelay,
+  fixedDelay,
+  linearDelay,
+  type MachineSelf,
+  type ProcessSelf,
+  type QueueOptions,
+  type ReceivedMessage,
+  type RedriveOptions,
+  type StepOptions,
+  type SupervisorOptions,
+  type TopicSubscribeOptions,
+  type Troupe,
+  type WorkflowOptions,
+  type WorkflowRun,
+} from '../../../../src/entry/index.ts'
+import { settingsOf } from '../../../../src/integration/socket.io/options.ts'
+import { timesOf } from '../../../../src/integration/sse/options.ts'
+import { storeMap } from '../../../../src/integration/store/store-map.ts'
+import { drawScenario } from '../../../../src/testing/simulation/world/scenario.ts'
+import { type EntityWorld, openWorld } from '../entity/world.ts'
+import { all, failing, never, Stage } from '../workflow/stage.ts'
+
+type Scene = EntityWorld & { readonly troupe: Troupe }
+type Place<Given> = (given: Given, scene: Scene) => unknown
+
+const USERS = defineMap<number>('users')
+const JOBS = defineQueue('jobs')
+const map = ({ troupe }: Scene) => troupe.map(USERS)
+const eventual = ({ troupe }: Scene) =>
+  troupe.map(defineMap('likes', { consistency: 'eventual', merge: 'last-writer-wins' }))
+const queue = ({ troupe }: Scene) => troupe.queue(JOBS)
+const topic = ({ troupe }: Scene) => troupe.topic(defineTopic('news', { partitions: 1 }))
+/** Leaves out bytes, because stored errors have the stack of the test. */
+const textOf = (value: unknown) =>
+  JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? `${part}` : ArrayBuffer.isView(part) ? 'bytes' : part))
+const first = async <Item>(items: AsyncIterable<Item>): Promise<Item> =>
+  (await items[Symbol.asyncIterator]().next()).value
+const late = (call: Promise<unknown>) => call.catch(ignoring('TIMEOUT', 'OUTCOME_UNKNOWN'))
+
+/** Returns the result of a use, its length in virtual time, and all that the driver has seen of it. */
+async function effectOf<Given>(place: Place<Given>, given: Given): Promise<unknown> {
+  const calls: string[] = []
+  const watched = (facet: object) =>
+    new Proxy(facet, {
+      get: (_, name) => {
+        const member = Reflect.get(facet, name)
+        if (typeof member !== 'function') return member
+        return (...args: unknown[]) => {
+          calls.push(textOf([name, args]))
+          return member.apply(facet, args)
+        }
+      },
+    })
+  const world = openWorld((driver) =>
+    Object.fromEntries(
+      Object.entries(driver)
+        .filter(([name, facet]) => name !== 'peers' && typeof facet === 'object' && !Array.isArray(facet))
+        .map(([name, facet]) => [name, watched(facet)]),
+    ),
+  )
+  const result = await world.until(Promise.resolve(place(given, { ...world, troupe: world.open() })))
+  return { result: textOf(result), time: world.time.now(), calls }
+}
+
+/** Waits for the second delivery of a message. */
+async function redelivered(
+  scene: Scene,
+  use: (message: ReceivedMessage<unknown>) => unknown,
+  options: QueueOptions = {},
+) {
+  const jobs = scene.troupe.queue(defineQueue('jobs', options))
+  await jobs.send(1)
+  for await (const message of jobs.receive({ prefetch: 2 })) {
+    if (message.attempt > 1) break
+    await use(message)
+  }
+}
+
+/** Returns the result of a message after 2.5 seconds. */
+async function kept(scene: Scene, options: object) {
+  const { id } = await queue(scene).send(1)
+  const message = await first(queue(scene).receive())
+  await message.acknowledge({ effects: (context) => context.result(7, options) })
+  await scene.sleep(2500)
+  return queue(scene)
+    .result(id)
+    .catch(() => 'gone')
+}
+
+async function redriven(scene: Scene, options: RedriveOptions) {
+  await queue(scene).sendAll([1, 2])
+  for await (const message of queue(scene).receive()) {
+    await message.reject('no')
+    if ((await queue(scene).stats()).dead === 2) break
+  }
+  return queue(scene).redrive(options)
+}
+
+async function subscribed(scene: Scene, options: TopicSubscribeOptions) {
+  await topic(scene).publish(1)
+  await first(topic(scene).subscribe({ group: 'g', from: 'earliest', ...options }))
+}
+
+async function ran({ open }: Scene, code: (run: WorkflowRun) => Promise<unknown>, options?: WorkflowOptions<void>) {
+  const workflow = defineWorkflow('w', code, options)
+  return (await open(workflow).workflow(workflow).start(undefined, { id: 'a' })).result()
+}
+
+const stepped = (scene: Scene, options: StepOptions<never>) =>
+  late(ran(scene, (run) => run.step('s', never, { maxAttempts: 1, ...options })))
+
+async function acted({ troupe }: Scene, use: (self: ActorSelf) => unknown) {
+  const stop = (self: ActorSelf) => self.stop()
+  const actor = await troupe.spawn(
+    defineActor('a', {
+      state: (): unknown => 0,
+      handlers: { use: (self) => void use(self) },
+      idle: stop,
+      message: stop,
+    }),
+  )
+  actor.cast.use()
+  return actor.ended()
+}
+
+async function switched({ troupe }: Scene, enter: (self: MachineSelf<number>) => void) {
+  const machine = defineMachine('m', {
+    data: () => 0,
+    initial: 'on',
+    states: { on: { enter, off: (self) => self.stop() } },
+  })
+  return (await troupe.spawn(machine)).ended()
+}
+
+/** Returns the starts of a child that crashes every 2.5 seconds. */
+async function supervised({ troupe, sleep, time }: Scene, options: SupervisorOptions) {
+  const starts: number[] = []
+  const child = async (self: ProcessSelf) => {
+    starts.push(time.now())
+    await sleep(2500)
+    self.exit('crash')
+  }
+  await troupe.spawn(defineSupervisor('s', { children: [{ id: 'c', run: child }], ...options }))
+  await sleep(9000)
+  return starts
+}
+
+const tasked = async ({ troupe }: Scene, options: object) =>
+  (await troupe.spawn(defineTask('t', () => 1, options))).ended()
+const backup = (options: object) =>
+  parseOptions({
+    backup: `/b?every=1s&${Object.entries(options)
+      .map(([name, value]) => `${name}=${value}`)
+      .join('&')}`,
+  }).backup
+const variables = (given: object) =>
+  parseOptions({}, Object.fromEntries(Object.entries(given).map(([name, value]) => [name, `${value}`])))
+
+const CALLS: Record<string, Place<CallOptions<Duration>>> = {
+  'map.get': (call, scene) => map(scene).get('a', call),
+  'map.set': (call, scene) => map(scene).set('a', 1, call),
+  'map.update': (call, scene) => map(scene).update('a', () => 1, call),
+  'map.scan': (call, scene) => all(map(scene).scan(call)),
+  'a cached get': (call, { troupe }) => troupe.map(defineMap('c', { cache: true })).get('a', call),
+  'a Paxos set': (call, { troupe }) => troupe.map(defineMap('p', { consensus: 'paxos' })).set('a', 1, call),
+  'an eventual get': (call, scene) => eventual(scene).get('a', call),
+  'queue.send': (call, scene) => queue(scene).send(1, call),
+  'queue.request': (call, scene) => late(queue(scene).request(1, call)),
+  'topic.publish': (call, scene) => topic(scene).publish(1, call),
+  'a transaction': (call, { troupe }) => troupe.transaction((it) => it.set(USERS, 'a', 1), call),
+  'a lock': (call, { troupe }) => troupe.lock('a', call),
+  'a latch': (call, { troupe }) => late(troupe.latch('a', 1).wait(call)),
+  'cluster.queues': (call, { troupe }) => troupe.cluster.queues(call),
+  'schedules.list': (call, { troupe }) => troupe.schedules.list(call),
+  'an actor': async (call, { troupe }) => late((await troupe.spawn(defineTask('t', never))).with(call).call.result()),
+  'self.receive': async (call, { troupe }) =>
+    (await troupe.spawn((self: ProcessSelf) => late(self.receive(undefined, call)))).ended(),
+  'an entity': (call, { troupe }) =>
+    late(
+      troupe
+        .entity(defineEntity('e', { state: () => 0, handlers: { get: () => 1 } }), 'a')
+        .with(call)
+        .get(),
+    ),
+  'run.signal': (call, scene) => late(ran(scene, (run) => run.signal('go', call))),
+  'run.until': (call, scene) => ran(scene, (run) => run.until(() => false, call)),
+  'a workflow': (call, scene) => late(ran(scene, (run) => run.signal('go'), call)),
+  'troupe.drain': async (call, scene) => {
+    await queue(scene).send(1)
+    queue(scene).work(never)
+    await scene.sleep(1)
+    await scene.troupe.drain(call)
+  },
+  'a store': (call, { troupe }) => storeMap(troupe, call, { maker: 'store', name: 's' }).call,
+}
+
+const PLACES: Record<string, Place<Duration>> = {
+  ...Object.fromEntries(
+    Object.entries(CALLS).map(([name, use]) => [
+      `the timeout of ${name}`,
+      (timeout: Duration, scene: Scene) => use({ timeout }, scene),
+    ]),
+  ),
+  'the ttl of a map': (ttl) => defineMap('a', { ttl }),
+  'the ttl of set': (ttl, scene) => map(scene).set('a', 1, { ttl }),
+  'the ttl of setMany': (ttl, scene) => map(scene).setMany([['a', 1]], { ttl }),
+  'the ttl of increment': (ttl, scene) => map(scene).increment('a', 1, { ttl }),
+  'the ttl of update': (ttl, scene) => map(scene).update('a', () => 1, { ttl }),
+  'the ttl of remember': (ttl, scene) => map(scene).remember('a', () => 1, { ttl }),
+  'the ttl of touch': (ttl, scene) => map(scene).touch('a', ttl),
+  'the ttl of an eventual set': (ttl, scene) => eventual(scene).set('a', 1, { ttl }),
+  'the ttl of an eventual touch': (ttl, scene) => eventual(scene).touch('a', ttl),
+  'the ttl in a transaction': (ttl, { troupe }) => troupe.transaction((it) => it.set(USERS, 'a', 1, { ttl })),
+  'the times of a lock': (ttl, { troupe }) => troupe.lock('a', { ttl, lockDelay: ttl }),
+  'the ttl of an office': (ttl, { troupe }) => troupe.campaign('a', { ttl }),
+  'the ttl of a lease': (ttl, { troupe }) => troupe.lease({ ttl }),
+  'the period of a rate limit': (per, { troupe }) => troupe.rateLimit('a', { limit: 1, per }).take('a'),
+  'the rules of a queue': (per) =>
+    defineQueue('a', { lease: per, attemptTimeout: per, rate: { limit: 1, per }, perKey: { rate: { limit: 1, per } } }),
+  'the delays of a message': (delay, scene) =>
+    queue(scene).send(1, {
+      delay,
+      retry: delay,
+      deduplicate: { id: 'a', mode: 'debounce', window: delay, maxDelay: delay },
+    }),
+  'the ttl and backoff of a message': (ttl, scene) => queue(scene).send(1, { ttl, retry: { first: ttl, most: ttl } }),
+  'the times of a flow': (ttl, scene) =>
+    queue(scene).sendFlow(1, (children) => children.send(JOBS, 1, { ttl }), { ttl }),
+  'the retry policies': (most) =>
+    [
+      fixedDelay(most),
+      linearDelay(most, { most }),
+      exponentialDelay({ first: most, most }),
+      defineQueue('a', { retry: () => most }).retry,
+    ].map((policy) => policy('no', 2, new SeededRandom(1))),
+  'the result of a retry policy': (delay, scene) => redelivered(scene, (it) => it.retry('no'), { retry: () => delay }),
+  'the delay of message.retry': (delay, scene) => redelivered(scene, (it) => it.retry('no', { delay })),
+  'the lease of message.extend': (lease, scene) => redelivered(scene, (it) => it.extend(lease)),
+  'the attemptTimeout of a worker': async (attemptTimeout, scene) => {
+    await queue(scene).send(1)
+    await new Promise((onFailure) => queue(scene).work(never, { attemptTimeout, onFailure }))
+  },
+  'the linger of a batch': async (linger, scene) => {
+    await queue(scene).send(1)
+    await new Promise((handle) => queue(scene).workBatches(handle, { size: 2, linger }))
+  },
+  'the rate of a redrive': (per, scene) => redriven(scene, { rate: { limit: 1, per } }),
+  'the interval of a schedule': (every, { troupe }) => troupe.schedule(JOBS, 'a', { every }, { value: 1 }),
+  'the retention of a topic': (retention) => defineTopic('a', { retention }),
+  'run.sleep': (time, scene) => ran(scene, (run) => run.sleep(time)),
+  'the heartbeatTimeout of a step': (heartbeatTimeout, scene) => stepped(scene, { heartbeatTimeout }),
+  'the retry policy of a step': (delay, scene) =>
+    ran(scene, (run) => run.step('s', failing('no'), { maxAttempts: 2, retry: () => delay }).catch(String)),
+  'the rates of a workflow': (per) =>
+    defineWorkflow('w', never, {
+      key: () => '',
+      runs: { rate: { limit: 1, per } },
+      steps: { perKey: { rate: { limit: 1, per } } },
+    }),
+  'self.after': (delay, scene) => acted(scene, (self) => self.after(delay, () => self.stop())),
+  'self.idleAfter': (delay, scene) => acted(scene, (self) => self.idleAfter(delay)),
+  'self.sendAfter': (delay, scene) => acted(scene, (self) => self.sendAfter(delay, self.ref, 1)),
+  'the timeout of a state': (delay, scene) => switched(scene, (self) => self.stateTimeout(delay, 'off')),
+  'the result of backOff': (delay, scene) => supervised(scene, { backOff: () => delay }),
+  'the idle time of an entity': (idle) => defineEntity('e', { state: () => 0, handlers: {}, idle }).idle,
+  'the timer of an entity': (delay, { open }) => {
+    const clock = defineEntity('e', {
+      state: () => 0,
+      handlers: { tick: (self): void => self.setTimer('tick', { delay }) },
+    })
+    return open(clock).entity(clock, 'a').tick()
+  },
+  'the notice of retire': (notice, { troupe }) => troupe.health().then(() => troupe.retire({ notice })),
+  'the retry of server-sent events': (retry) => timesOf({ retry }),
+  'the times of Socket.IO': async (time, { troupe }) => {
+    const { topic, heartbeatInterval, heartbeatTimeout } = settingsOf(troupe, {
+      retention: time,
+      heartbeatInterval: time,
+    })
+    return [heartbeatInterval, heartbeatTimeout, await topic.publish([] as never)]
+  },
+}
+
+test.each(Object.entries(PLACES))('in %s, a text has the effect of its milliseconds', async (_, place) => {
+  const effect = await effectOf(place, '2s')
+  expect(effect).toEqual(await effectOf(place, 2000))
+  expect(effect).not.toEqual(await effectOf(place, '3s'))
+})
+
+/** The former name, the current one, their place, and values: former, equal, and different. */
+const RENAMED: [string, string, Place<never>, [unknown, unknown, unknown]?][] = [
+  ['waitForClusterMs', 'waitForCluster', (it) => parseOptions(it)],
+  ['takeOverAfterMs', 'takeOverAfter', (it) => parseOptions(it), [60_000, '1m', '2m']],
+  ['electionTimeoutMs', 'electionTimeout', (it) => parseOptions(it)],
+  ['heartbeatMs', 'heartbeatInterval', (it) => parseOptions(it), [20, '20ms', 30]],
+  ['TROUPE_WAIT_FOR_CLUSTER_MS', 'TROUPE_WAIT_FOR_CLUSTER', variables],
+  ['TROUPE_TAKE_OVER_AFTER_MS', 'TROUPE_TAKE_OVER_AFTER', variables, [60_000, '1m', '2m']],
+  ['TROUPE_ELECTION_TIMEOUT_MS', 'TROUPE_ELECTION_TIMEOUT', variables],
+  ['TROUPE_HEARTBEAT_MS', 'TROUPE_HEARTBEAT_INTERVAL', variables, [20, '20ms', 30]],
+  ['keep', 'retention', backup, ['60s', '1m', '2m']],
+  ['keep', 'maxBackups', backup, [2, 2, 3]],
+  ['maxStalenessMs', 'maxStaleness', (read, scene) => map(scene).get('a', { read })],
+  ['maxStalenessMs', 'maxStaleness', (cache) => defineMap('a', { cache })],
+  ['keep', 'retention', (deadLetter) => defineQueue('a', { deadLetter })],
+  ['age', 'retention', (history) => defineQueue('a', { history })],
+  ['count', 'maxMessages', (history) => defineQueue('a', { history }), [2, 2, 3]],
+  ['bytes', 'maxBytes', (history) => defineQueue('a', { history }), [2, 2, 3]],
+  ['messages', 'limit', (it: { limit: number }) => defineQueue('a', { rate: { ...it, per: 1 } }), [2, 2, 3]],
+  ['messages', 'limit', (it: { limit: number }, scene) => redriven(scene, { rate: { ...it, per: 9 } }), [1, 1, 2]],
+  ['keep', 'retention', (it, scene) => kept(scene, it)],
+  ['retention', 'maxRecords', (it) => defineTopic('a', it), [{ count: 2 }, 2, 3]],
+  ['retention', 'maxBytes', (it) => defineTopic('a', it), [{ bytes: 2 }, 2, 3]],
+  ['expires', 'retention', (it, scene) => subscribed(scene, it)],
+  ['keep', 'retention', (it, scene) => ran(scene, async () => 1, it)],
+  ['timeout', 'attemptTimeout', (it, scene) => stepped(scene, it)],
+  ['keepMs', 'retention', (it, scene) => tasked(scene, it)],
+  ['periodMs', 'period', (it: object, scene) => supervised(scene, { intensity: 1, ...it })],
+  ['heartbeat', 'heartbeatInterval', timesOf],
+  ['virtualSeconds', 'duration', (it) => drawScenario(1, it, new SeededRandom(1)), [2, '2s', '3s']],
+]
+
+test.each(RENAMED.map(([former, name, place, values = [2000, '2s', '3s']]) => ({ former, name, place, values })))(
+  '$former has the effect of $name, and must not contradict it (%#)',
+  async ({ former, name, place, values: [old, same, other] }) => {
+    const effect = (options: object) => effectOf(place, options as never)
+    const expected = await effect({ [former]: old })
+    expect(await effect({ [name]: same })).toEqual(expected)
+    expect(await effect({ [name]: other })).not.toEqual(expected)
+    await expect(effect({ [former]: old, [name]: other })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringContaining('former name'),
+    })
+  },
+)
+
+test('the hint for an unknown option names no former name', () => {
+  expect(() => defineDynamicSupervisor('a', { periodM: 1 } as never)).toThrow("did you mean 'period'?")
+  expect(() => variables({ TROUPE_ELECTION_TIMEOUT_M: 1 })).toThrow("did you mean 'TROUPE_ELECTION_TIMEOUT'?")
+})
+
+test('a run goes on after its code has changed from milliseconds to texts and to the current names', async () => {
+  const stage = new Stage()
+  const version = (minute: Duration, options: StepOptions<string>) =>
+    defineWorkflow('w', async (run) => {
+      const begun = run.now()
+      await run.step('a', stage.effect('a'), options)
+      await run.sleep(minute)
+      await run.signal('go', { timeout: minute, otherwise: 0 })
+      return Math.round((run.now() - begun) / 1000)
+    })
+  const [former, current] = [version(60_000, { timeout: 60_000 }), version('1m', { attemptTimeout: '1m' })]
+  const troupe = stage.open(former)
+  await stage.start(troupe, former)
+  await stage.world.pass(90_000)
+  const next = await stage.replace(troupe, current)
+  expect(await stage.result(next.workflow(current).run('a'))).toBe(120)
+  expect(stage.done).toEqual(['a'])
+})
