@@ -8,7 +8,7 @@ import { expect, test } from 'vitest'
 
 const ENTRIES = fileURLToPath(new URL('../../src/entry', import.meta.url))
 /** Applications pass these on as Troupe has made them. */
-const MADE = /Definition$|^Troupe(With|Map$|Topic$|$)|^ActorRef$|^Lock$|^Spawnable$/
+const MADE = /Definition$|^Troupe(With|Map$|Topic$|$)|^ActorRef$|^Lock$|^Spawnable$|^QueueRules$|^TopicBatch$/
 const IN_MILLISECONDS = /\b(Millis|Time)\b|^(readonly )?(\w+(Ms|Seconds|Timeout|Interval)|timeout|delay|retention)\??:/
 
 class Inputs {
@@ -90,9 +90,13 @@ test('each public input that takes milliseconds is a `Duration`', { tags: 'long'
   const modules = entries
     .flatMap((file) => program.getSourceFile(file) ?? [])
     .flatMap((file) => checker.getSymbolAtLocation(file) ?? [])
-  for (const exported of modules.flatMap((module) => checker.getExportsOfModule(module)))
-    inputs.symbol(exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported, false)
-  console.log([...inputs.durations].join('\n'))
+  for (const exported of modules.flatMap((module) => checker.getExportsOfModule(module))) {
+    const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported
+    inputs.symbol(symbol, false)
+    // Only types of Fastify lead to these options.
+    if (symbol.name === 'TroupePluginOptions')
+      for (const member of checker.getDeclaredTypeOfSymbol(symbol).getProperties()) inputs.symbol(member, true)
+  }
   expect([...inputs.plain]).toEqual([])
   expect(inputs.durations.size).toBeGreaterThan(60)
 })

@@ -77,7 +77,7 @@ async function work(troupe: Troupe, { random, sleep, closing }: ProgramContext, 
       await sleep(random.below(LONGEST_WORK_MS))
       if (random.below(3) === 0) throw new Error('the handler fails')
       log.handled.add(id)
-      context.result(value, { keep: 3_600_000 })
+      context.result(value, { retention: '1h' })
     }),
     troupe.queue(reports).work(async ({ id }, context) => {
       for (const child of await context.childOutcomes())

@@ -28,6 +28,8 @@ export interface Syntax {
    */
   readonly parameters: readonly string[]
   readonly flags: Flags
+  /** Options that still work, but that no help or hint shows. */
+  readonly formerFlags?: Flags
   /** Whether another program's command line may follow after `--`. */
   readonly takesCommand?: boolean
 }
@@ -186,11 +188,15 @@ export function parseCommandLine(command: Syntax, words: readonly string[]): Com
   return new CommandLine(command, { flags, parameters, command: end === -1 ? [] : words.slice(end + 1) })
 }
 
+export function acceptedFlags({ flags, formerFlags }: Syntax): Flags {
+  return { ...formerFlags, ...flags }
+}
+
 type ParseOptions = Record<string, { type: 'string' | 'boolean'; short?: string }>
 
 function parseOptions(command: Syntax): ParseOptions {
   const options: ParseOptions = {}
-  for (const [name, { value, short }] of Object.entries(command.flags)) {
+  for (const [name, { value, short }] of Object.entries(acceptedFlags(command))) {
     options[name] = { type: value === undefined ? 'boolean' : 'string', ...defined({ short }) }
   }
   return options
@@ -204,7 +210,8 @@ interface OptionToken {
 
 /** Returns the value of an option in a list, which is empty for an option that takes no value. */
 function flagValue(command: Syntax, { name, rawName, value }: OptionToken): readonly string[] {
-  const flag: Flag | undefined = Object.hasOwn(command.flags, name) ? command.flags[name] : undefined
+  const flags = acceptedFlags(command)
+  const flag: Flag | undefined = Object.hasOwn(flags, name) ? flags[name] : undefined
   if (flag === undefined) {
     const known = Object.keys(command.flags).map((each) => `--${each}`)
     const hint = rawName.startsWith('--') ? '' : '; put -- before a value that begins with -'

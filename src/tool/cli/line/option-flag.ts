@@ -16,6 +16,7 @@ export function flagOf(name: OptionName, fallback: string = OPTIONS[name].defaul
  */
 function placeholder(type: string): string {
   if (type.includes("'")) return type.replaceAll(/[' ]/g, '')
+  if (type.startsWith('duration')) return 'DURATION'
   return /^(integer|number)/.test(type) ? 'N' : type.toUpperCase()
 }
 

@@ -2,7 +2,9 @@
 
 import { entryName } from '../../../api/message/effects.ts'
 import { badArgument, checkChoice, defined, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
+import { renamed } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
 import { failureOf } from '../http/failure.ts'
@@ -20,7 +22,7 @@ import { tracedPlan } from './sent.ts'
 
 const CONSUME = { right: 'consume', kind: 'queue', name: 'queue' } as const
 const OUTCOMES = ['acknowledge', 'retry', 'reject', 'release', 'extend'] as const
-const RESULT_AND_CHANGES = ['result', 'keep', 'set', 'delete', 'send', 'publish'] as const
+const RESULT_AND_CHANGES = ['result', 'retention', 'set', 'delete', 'send', 'publish'] as const
 const ERROR_MEMBERS: ReadonlySet<string> = new Set(['name', 'message', 'code', 'stack'])
 /** A settlement may have to travel to another server, in a message of at most 1 MiB. */
 const SETTLEMENT_LIMIT_BYTES = 1_000_000
@@ -89,17 +91,27 @@ export const SETTLE_ROUTES: Routes = {
 }
 
 function readSettlement(json: unknown): Read {
-  const body = readMembers(json)
-  const { set, delete: deleted, send, publish, ...settlement } = body
+  const body = readMembers(renamed(json as object, { keep: 'retention' }))
+  const { set, delete: deleted, send, publish, delay, lease, retention, ...rest } = body
   checkChoice('outcome', body.outcome, OUTCOMES)
   nodeOf(body.receipt)
   checkError(body.error ?? '')
   checkOutcome(body, 'acknowledge', RESULT_AND_CHANGES)
   checkOutcome(body, 'extend', ['progress'])
-  if (body.keep !== undefined && body.result === undefined)
-    throw invalidArgument('`keep` says how long a result is kept: add `result`, or leave `keep` out')
+  if (retention !== undefined && body.result === undefined)
+    throw invalidArgument('`retention` says how long a result is kept: add `result`, or leave `retention` out')
+  const times = {
+    delay: inMillis('delay', delay),
+    lease: inMillis('lease', lease),
+    keep: inMillis('retention', retention),
+  }
+  const settlement = { ...rest, ...defined(times) }
   const lists = defined({ set, delete: deleted, send, publish })
   return { settlement, plan: Object.keys(lists).length === 0 ? undefined : readPlan(lists) }
+}
+
+function inMillis(name: string, given: Duration | undefined): Millis | undefined {
+  return typeof given === 'string' ? checkedDuration(name, given) : given
 }
 
 function checkError(error: NonNullable<SettleBody['error']>): void {

@@ -1,5 +1,6 @@
 /** Declares the bodies of requests to the HTTP API. All of them are JSON. */
 
+import type { Duration } from '../../../base/duration.ts'
 import type { JsonValue } from './answer/basic.ts'
 
 /** The body of each route that takes a body, by its method and path. */
@@ -68,8 +69,8 @@ interface Condition extends KeyOfMap {
 
 interface KeyWrite extends KeyOfMap {
   readonly value: JsonValue
-  /** The key expires this many milliseconds after the commit. Default: as programs define the map. */
-  readonly ttl?: number | 'never'
+  /** The key expires this long after the commit. Default: as programs define the map. */
+  readonly ttl?: Duration | 'never'
   /** Whether a present key keeps its own end, or its lack of one. */
   readonly keepTtl?: boolean
 }
@@ -87,32 +88,32 @@ export interface MessageBody {
   readonly value: JsonValue
   readonly key?: string
   readonly headers?: Readonly<Record<string, string>>
-  /** Deliver the message after this many milliseconds. */
-  readonly delay?: number
+  /** Deliver the message after this long. */
+  readonly delay?: Duration
   /** Deliver the message at this time. */
   readonly at?: number
-  /** The message becomes a dead letter after this many milliseconds. */
-  readonly ttl?: number
+  /** The message becomes a dead letter after this long. */
+  readonly ttl?: Duration
   /** The priority of the message, from 0 to 9. Higher priorities are delivered first. */
   readonly priority?: number
   /** Messages with the same id count as one, by default for five minutes. */
   readonly deduplicate?: string | Deduplication
   /** After how many failed attempts the message becomes a dead letter. Default: as programs define the queue. */
   readonly maxAttempts?: number
-  /** The pause before each further attempt: a number of milliseconds, or one that grows from `first` to `most`. */
+  /** The pause before each further attempt: a fixed one, or one that grows from `first` to `most`. */
   readonly retry?:
-    | number
-    | { readonly first?: number; readonly factor?: number; readonly most?: number; readonly jitter?: number }
+    | Duration
+    | { readonly first?: Duration; readonly factor?: number; readonly most?: Duration; readonly jitter?: number }
 }
 
 interface Deduplication {
   readonly id: string
   /** Whether a duplicate is dropped (the default), replaces the value, also restarts the delay, or is sent afterwards. */
   readonly mode?: 'drop' | 'replace' | 'debounce' | 'requeue'
-  /** For how many milliseconds the id is remembered. */
-  readonly window?: number
-  /** For `'debounce'`: the message is due at most this many milliseconds after the first send. */
-  readonly maxDelay?: number
+  /** For how long the id is remembered. */
+  readonly window?: Duration
+  /** For `'debounce'`: the message is due at most this long after the first send. */
+  readonly maxDelay?: Duration
 }
 
 export interface MessagesBody {
@@ -134,23 +135,23 @@ export interface SettleBody extends Omit<TransactionBody, 'if' | 'get'> {
   /**
    * `'acknowledge'`: the message is done. `'retry'`: the attempt has failed. `'reject'`: the message becomes a dead
    * letter. `'release'`: the message goes back to its queue, and the attempt does not count. `'extend'`: the receiver
-   * keeps the message for `lease` milliseconds from now.
+   * keeps the message for `lease` from now.
    */
   readonly outcome: 'acknowledge' | 'retry' | 'reject' | 'release' | 'extend'
   /**
-   * For `'retry'`: the pause before the next attempt, in milliseconds. Default: the `retry` of the message, or else a
+   * For `'retry'`: the pause before the next attempt. Default: the `retry` of the message, or else a
    * pause that begins at one second and doubles.
    */
-  readonly delay?: number
-  readonly lease?: number
+  readonly delay?: Duration
+  readonly lease?: Duration
   /** For `'retry'` and `'reject'`: the reason of the failure. */
   readonly error?: string | ErrorBody
   /** For `'extend'`: a value that is stored with the message, up to 64 KiB. */
   readonly progress?: JsonValue
   /** For `'acknowledge'`: the result of the message, which its sender or its flow gets. */
   readonly result?: JsonValue
-  /** For how many milliseconds the `result` is kept. Default: a day. */
-  readonly keep?: number
+  /** For how long the `result` is kept. Default: a day. */
+  readonly retention?: Duration
 }
 
 /** The error of a worker. Troupe keeps the first 512 characters of `message`, and the first 1,500 of `stack`. */
@@ -165,7 +166,7 @@ export interface ErrorBody {
 /** A schedule. The rules for its members are those of `troupe.schedule`. */
 export interface ScheduleBody {
   /**
-   * When the schedule is due: `{ "cron": "0 3 * * *", "timeZone": "Europe/Berlin" }`, `{ "every": 60000 }`,
+   * When the schedule is due: `{ "cron": "0 3 * * *", "timeZone": "Europe/Berlin" }`, `{ "every": "1m" }`,
    * `{ "at": 1800000000000 }`, or a calendar such as `{ "every": "week", "on": "friday", "at": "09:00" }`.
    */
   readonly time: {

@@ -10,11 +10,11 @@ import type { Page } from '../schema/answer/basic.ts'
 import type { AuditItem } from '../schema/answer/cluster.ts'
 import { ignoreUnsupported } from './dataset.ts'
 
-const DAY_MS = 86_400_000
 const MOST_ACTIONS = 10_000
 const ACTIONS = defineTopic<AuditItem>('troupe/audit', {
   partitions: 1,
-  retention: { age: 90 * DAY_MS, count: MOST_ACTIONS },
+  retention: '90d',
+  maxRecords: MOST_ACTIONS,
 })
 
 interface Range {

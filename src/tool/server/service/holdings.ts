@@ -10,7 +10,9 @@ import type { Datasets } from './transaction.ts'
 import type { Plan } from './transaction-plan.ts'
 
 /** A checked settlement. */
-export interface Settlement extends Omit<SettleBody, keyof Plan> {
+export interface Settlement extends Omit<SettleBody, keyof Plan | 'retention'> {
+  /** The `retention`, under the name that servers of all versions know. */
+  readonly keep?: Millis
   /** The changes that take effect with an acknowledgement. */
   readonly changes?: { readonly plan: Plan; readonly datasets: Datasets }
 }

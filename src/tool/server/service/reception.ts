@@ -4,7 +4,7 @@ import { waitAtMost } from '../../../api/data/waiting.ts'
 import type { AcknowledgeOptions, ReceivedMessage, TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../../../api/message/queue.ts'
 import { isKeyConflict } from '../../../api/message/settlement.ts'
-import { badArgument, defined } from '../../../base/argument.ts'
+import { defined } from '../../../base/argument.ts'
 import { RETRY_HEADER } from '../../../base/binary/headers.ts'
 import { checkedDuration } from '../../../base/duration.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
@@ -85,7 +85,6 @@ export class ClientMessage implements Held {
     const { outcome, delay, lease, progress } = settlement
     const { message } = this
     if (outcome === 'extend') {
-      if (typeof lease !== 'number') throw badArgument('lease', 'a number of milliseconds', lease)
       const leaseMs = checkedDuration('lease', lease, 1)
       if (progress !== undefined) await message.progress(fromJson(progress))
       await message.extend(leaseMs + GRACE_MS)
@@ -105,7 +104,7 @@ export class ClientMessage implements Held {
   async #acknowledge({ result, keep, changes }: Omit<Settlement, 'receipt'>): Promise<void> {
     const effects: AcknowledgeOptions['effects'] = (context) => {
       if (changes !== undefined) addChanges(context, changes.plan, changes.datasets)
-      if (result !== undefined) context.result(fromJson(result), defined({ keep }))
+      if (result !== undefined) context.result(fromJson(result), defined({ retention: keep }))
     }
     const { clock } = this.#ports
     for (const end = clock.now() + CONFLICT_MS; ; await pause(this.#ports, RETRY_DELAY_MS)) {

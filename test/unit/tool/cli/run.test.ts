@@ -161,6 +161,9 @@ describe('a wrong command line', () => {
     ['--conect a:1 status', "did you mean '--connect'"],
     ['--json', 'a command is missing'],
     ['bench --workload map.sett', 'must be any of map.set'],
+    ['start --heartbeat-ms 20 --heartbeat-interval 1s', 'must not differ, got 1000 and 20'],
+    ['--election-timeout-ms 300 start --heartbeat-interval 0.2s', '(300 ms), got 200'],
+    ['start --election-timeout-m 1s', "did you mean '--election-timeout'"],
     ['start --data-dri x', "did you mean '--data-dir'"],
   ])(
     'a wrong command line ends with exit code 2 and an error that names the mistake: troupe %s: %s',

@@ -27,7 +27,7 @@ export const TRANSACTION_COMMAND: Command = {
   ],
   notes: [
     `JSON is the body of POST /api/transaction in the HTTP API. It has some of these lists: "if" (map, key, revision),
-"get" (map, key), "set" (map, key, value, and ttl in milliseconds or keepTtl), "delete" (map, key), "send" (queue, value)
+"get" (map, key), "set" (map, key, value, and ttl or keepTtl), "delete" (map, key), "send" (queue, value)
 and "publish" (topic, value). All maps must be strong.`,
     `All changes happen, or none. If a key of "if" has another revision, the command fails with CONFLICT. The revision "0"
 means that the key is absent.`,

@@ -163,7 +163,7 @@ const redrive: Command = {
       for (const { name } of to === undefined ? [definition] : [definition, to])
         await checkQueue(client, name, callOptions(line))
       const messages = line.count('rate', 1)
-      const more = defined({ rate: messages === undefined ? undefined : { messages, per: 1000 }, to })
+      const more = defined({ rate: messages === undefined ? undefined : { limit: messages, per: 1000 }, to })
       const queue = client.queue(definition)
       return workThrough(line, terminal, to === undefined ? 'redriven' : 'moved', (options) =>
         queue.redrive({ ...options, ...more }),

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { isLoopback } from '../../../../api/runtime/address.ts'
-import { OPTIONS, type OptionName } from '../../../../api/runtime/option-table.ts'
+import { FORMER_NAMES, OPTIONS, type OptionName } from '../../../../api/runtime/option-table.ts'
 import { type Environment, parseOptions, type Settings } from '../../../../api/runtime/options.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { aborted } from '../../../../call/aborts.ts'
@@ -38,6 +38,7 @@ const ONLY_HERE =
 /** By how many percent the heap may grow before a full garbage collection starts (docs/decisions/0011). */
 export const HEAP_GROWTH = '--heap-growing-percent=100'
 const FLAG_OPTIONS = (Object.keys(OPTIONS) as OptionName[]).filter((name) => !NOT_FLAGS.has(name))
+const FORMER_OPTIONS = Object.entries(FORMER_NAMES).filter(([, name]) => !NOT_FLAGS.has(name))
 
 export const START_COMMAND: Command = {
   name: 'start',
@@ -50,6 +51,7 @@ export const START_COMMAND: Command = {
     json: { help: 'print the ready line as JSON' },
     ...HELP_FLAG,
   },
+  formerFlags: Object.fromEntries(FORMER_OPTIONS.map(([former, name]) => [flagName(former), flagOf(name)])),
   examples: [
     ['troupe start --data-dir ./data', "a single node; other commands find it, unless 'troupe dev' runs too"],
     [
@@ -121,8 +123,10 @@ function optionsOf(line: CommandLine, environment: Environment): Record<string, 
   for (const name of FLAG_OPTIONS) {
     const flag = flagName(name)
     if (!line.has(flag)) continue
-    const { kind } = OPTIONS[name]
-    options[name] = kind === 'list' ? line.list(flag) : kind === 'number' ? line.count(flag) : line.text(flag)
+    const { kind, type } = OPTIONS[name]
+    if (type.startsWith('duration')) options[name] = line.milliseconds(flag)
+    else options[name] = kind === 'list' ? line.list(flag) : kind === 'number' ? line.count(flag) : line.text(flag)
   }
+  for (const [former] of FORMER_OPTIONS) options[former] = line.count(flagName(former))
   return options
 }

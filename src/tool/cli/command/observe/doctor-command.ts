@@ -80,7 +80,7 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   const before = known(client.cluster.locks(call))
   const [found, nodes, queues, recent, moves, names, locks] = await Promise.all([
     reachable(status, dial, timeout),
-    client.cluster.nodes({ sampleMs: SAMPLE_MS, timeout: timeout + SAMPLE_MS }),
+    client.cluster.nodes({ sample: SAMPLE_MS, timeout: timeout + SAMPLE_MS }),
     known(client.cluster.queueStats(call)),
     known(client.cluster.events({ ...call, level: 'warn' })),
     known(client.cluster.moves(call)),

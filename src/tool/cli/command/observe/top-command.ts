@@ -73,7 +73,7 @@ async function look(client: Client): Promise<Look> {
   const call = { timeout: TIMEOUT_MS }
   const [status, nodes, queues] = await Promise.all([
     client.cluster.status(call).catch(() => undefined),
-    client.cluster.nodes({ ...call, sampleMs: SAMPLE_MS }).catch(() => []),
+    client.cluster.nodes({ ...call, sample: SAMPLE_MS }).catch(() => []),
     client.cluster.queueStats(call).catch(() => undefined),
   ])
   return { at: performance.now(), status, nodes, queues }

@@ -128,16 +128,22 @@ describe('results', () => {
     expect(late).toMatchObject({ status: 504, body: { error: { details: { id: message?.id } } } })
   })
 
-  test('a client sees the progress of a message, waits for its result, and learns when that has expired', async () => {
-    const { id, receipt } = await received()
-    await get('POST /api/settle', JOBS, { receipt, outcome: 'extend', lease: 30_000, progress: 0.5 })
-    expect(await get('GET /api/result', `${JOBS}&id=${id}&wait=100`)).toEqual({ id, state: 'leased', progress: 0.5 })
-    const waiting = api.get('GET /api/result', `${JOBS}&id=${id}&wait=20000`)
-    await get('POST /api/settle', JOBS, { receipt, outcome: 'acknowledge', result: null, keep: 1_000 })
-    expect(await world.until(waiting)).toEqual({ id, state: 'done', result: null })
-    await world.pass(5_000)
-    expect(await ask(`GET /api/result${JOBS}&id=${id}`)).toMatchObject(refusal(404, 'no such message'))
-  })
+  test.each([
+    [30_000, { keep: 1_000 }],
+    ['30s', { retention: '1s' }],
+  ] as const)(
+    'a client sees the progress of a message, waits for its result, and learns when that has expired (%s, %j)',
+    async (lease, kept) => {
+      const { id, receipt } = await received()
+      await get('POST /api/settle', JOBS, { receipt, outcome: 'extend', lease, progress: 0.5 })
+      expect(await get('GET /api/result', `${JOBS}&id=${id}&wait=100`)).toEqual({ id, state: 'leased', progress: 0.5 })
+      const waiting = api.get('GET /api/result', `${JOBS}&id=${id}&wait=20000`)
+      await get('POST /api/settle', JOBS, { receipt, outcome: 'acknowledge', result: null, ...kept })
+      expect(await world.until(waiting)).toEqual({ id, state: 'done', result: null })
+      await world.pass(5_000)
+      expect(await ask(`GET /api/result${JOBS}&id=${id}`)).toMatchObject(refusal(404, 'no such message'))
+    },
+  )
 
   test('a flow gets the result of a child that an HTTP worker has handled', async () => {
     const reports = api.troupe.queue(defineQueue('reports'))
