@@ -183,7 +183,7 @@ export function openApi(): Readonly<Record<string, unknown>> {
 
 const DESCRIPTION =
   'Maps, queues, topics, locks and workflows of a Troupe cluster as JSON. Any node answers for the whole cluster. Times are ' +
-  'milliseconds since 1970, durations are milliseconds.'
+  'milliseconds since 1970, durations are milliseconds. A request may also give a duration as a text, such as `30s`.'
 
 function parameter(name: string, { help, schema, isRequired }: Field<unknown>): object {
   return { name, in: 'query', description: help, required: isRequired, schema }

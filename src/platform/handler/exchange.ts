@@ -1,6 +1,7 @@
 /** The messages between a program and the thread of a handler. */
 
 import { failureRecord } from '../../api/message/failure-record.ts'
+import type { Duration } from '../../base/duration.ts'
 import { codecForErrors, ValueCodec } from '../../base/value/codec.ts'
 import { LossCheck } from '../../base/value/loss-check.ts'
 
@@ -39,7 +40,11 @@ export type ToThread =
 
 export type FromThread =
   | ContextCall
-  | { readonly troupe: 'result'; readonly outcome: Outcome; readonly options: { readonly keep?: number } | undefined }
+  | {
+      readonly troupe: 'result'
+      readonly outcome: Outcome
+      readonly options: { readonly retention?: Duration } | undefined
+    }
   | { readonly troupe: 'end'; readonly outcome: Outcome }
 
 /** Copies values by Troupe's rules, because `postMessage` would drop their hidden content in silence. */

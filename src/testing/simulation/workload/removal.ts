@@ -19,7 +19,7 @@ const IDS = 6
 const orders = defineQueue<string>('orders', { maxAttempts: 1, lease: 2000, single: true })
 const reports = defineQueue<string>('reports')
 const letters = defineQueue<number>('letters')
-const events = defineTopic<number>('events', { partitions: 1, retention: { count: 30 } })
+const events = defineTopic<number>('events', { partitions: 1, maxRecords: 30 })
 const probe = defineMap('probe', { placement: 'probe' })
 
 interface RemovalLog {

@@ -22,7 +22,7 @@ const PRICE = `${OWNERS[1]}/price`
 const RECALL_MS: Millis = 2000
 
 /** The same maps, with a cache in each program. */
-const CACHED = defineStrongMaps<unknown>('values', { cache: { maxStalenessMs: STALE_MS } })
+const CACHED = defineStrongMaps<unknown>('values', { cache: { maxStaleness: STALE_MS } })
 
 /** The calls of one program on one map. */
 export class AtomicCalls {

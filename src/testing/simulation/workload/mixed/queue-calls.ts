@@ -72,7 +72,7 @@ const DEAD_LETTERS: OptionsOf<Omit<DeadLetterOptions, 'after'>> = {
 const REDRIVE: OptionsOf<Omit<RedriveOptions, 'ids' | 'after'>> = {
   ...DEAD_LETTERS,
   to: queueFor,
-  rate: () => ({ messages: 2, per: 100 }),
+  rate: () => ({ limit: 2, per: 100 }),
 }
 
 /** The calls that are left out only combine the others with those of topics. */

@@ -43,11 +43,11 @@ const QUEUE_OPTIONS: readonly (QueueOptions & { readonly schema?: StandardSchema
   { retry: exponentialDelay({ first: 3000, factor: 1 }), order: 'none', maxAttempts: 1 },
   { retry, maxAttempts: 2, limit: 2, overflow: 'drop-oldest' },
   { retry: linearDelay(3000, { jitter: 0 }), limit: 2, overflow: 'block' },
-  { retry, single: true, deadLetter: { keep: 23_000 } },
+  { retry, single: true, deadLetter: { retention: '23s' } },
   { retry, concurrency: 1 },
   { retry, perKey: { concurrency: 2, weights: { ann: 3 } }, order: 'none' },
-  { retry, rate: { messages: 2, per: 3000 } },
-  { retry, perKey: { rate: { messages: 1, per: 3000 } } },
+  { retry, rate: { limit: 2, per: 3000 } },
+  { retry, perKey: { rate: { limit: 1, per: 3000 } } },
   { retry, attemptTimeout: ATTEMPT_MS[1] },
   { retry, keepRules: true },
   { retry, keepRules: true, schema },
@@ -58,9 +58,9 @@ const QUEUES = ['queues.a', 'queues.b@home'].map((name) => QUEUE_OPTIONS.map((op
 const TOPIC_OPTIONS: readonly (TopicOptions & { readonly schema?: StandardSchema })[] = [
   {},
   { compact: true },
-  { retention: { count: 2 } },
-  { retention: { age: 13_000 } },
-  { retention: { bytes: 300 } },
+  { maxRecords: 2 },
+  { retention: '13s' },
+  { maxBytes: 300 },
   { schema },
 ]
 const TOPICS = [1, 2].map((partitions) =>

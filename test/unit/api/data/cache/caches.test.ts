@@ -364,7 +364,7 @@ describe('the limits of a cache', () => {
     [{ cache: 'yes' }, '`cache` must be true, false, or'],
     [{ cache: { keys: 0 } }, 'cache.keys'],
     [{ cache: { bytes: Number.NaN } }, 'cache.bytes'],
-    [{ cache: { maxStalenessMs: Number.POSITIVE_INFINITY } }, 'from 10 to 3600000'],
+    [{ cache: { maxStalenessMs: Number.POSITIVE_INFINITY } }, 'from 10ms to 1h'],
     [{ cache: { ttl: 5 } }, 'ttl'],
     [{ cache: true, consensus: 'paxos' }, '`cache`'],
     [{ cache: true, consistency: 'eventual', merge: 'keep-both' }, '`cache`'],

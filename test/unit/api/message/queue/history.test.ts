@@ -85,7 +85,7 @@ describe('the history', () => {
 
   test('refuses malformed options, and a driver that reports no deaths', async () => {
     const { queue, driver, time } = await finished(0)
-    expect(() => defineQueue('jobs', { history: { count: 0 } })).toThrow('history.count')
+    expect(() => defineQueue('jobs', { history: { maxMessages: 0 } })).toThrow('history.maxMessages')
     expect(() => defineQueue('jobs', { history: 5 as never })).toThrow('true, false or an object')
     expect(() => queue.history({ after: 'x' })).toThrow('cursor')
     expect(() => queue.events({ from: '-1' })).toThrow('cursor')
