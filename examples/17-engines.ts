@@ -41,7 +41,7 @@ const fulfil = defineWorkflow('fulfil', async (run, order: string) => {
 })
 
 const { DATABASE_URL, KAFKA_BROKERS, ORDERS = '20' } = process.env
-const program = { entities: [parcel], workflows: [fulfil], waitForCluster: '10m' }
+const program = { entities: [parcel], workflows: [fulfil], waitForCluster: '10m' } as const
 const drivers = KAFKA_BROKERS === undefined ? {} : { drivers: { topics: kafka({ brokers: KAFKA_BROKERS }) } }
 const opened =
   DATABASE_URL === undefined ? open(program) : open({ ...program, driver: postgres(DATABASE_URL), ...drivers })

@@ -10,7 +10,9 @@ import type { Datasets } from './transaction.ts'
 import type { Plan } from './transaction-plan.ts'
 
 /** A checked settlement. */
-export interface Settlement extends Omit<SettleBody, keyof Plan | 'retention'> {
+export interface Settlement extends Omit<SettleBody, keyof Plan | 'delay' | 'lease' | 'retention'> {
+  readonly delay?: Millis
+  readonly lease?: Millis
   /** The `retention`, under the name that servers of all versions know. */
   readonly keep?: Millis
   /** The changes that take effect with an acknowledgement. */

@@ -75,7 +75,7 @@ async function effectOf<Given>(place: Place<Given>, given: Given): Promise<unkno
     Object.fromEntries(
       Object.entries(driver)
         .filter(([name, facet]) => name !== 'peers' && typeof facet === 'object' && !Array.isArray(facet))
-        .map(([name, facet]) => [name, watched(facet)]),
+        .map(([name, facet]) => [name, watched(facet as object)]),
     ),
   )
   const result = await world.until(Promise.resolve(place(given, { ...world, troupe: world.open() })))
