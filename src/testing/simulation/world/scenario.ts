@@ -237,6 +237,8 @@ function hasImages(seed: number): boolean {
 /**
  * The options of the nodes: every tenth seed has leases for reads, five copies of each shard, and members that take over
  * the copies of one that stays away. Some seeds have so small a window that frames wait for it.
+ *
+ * @internal Its type would bring the engine's declarations into the package.
  */
 export function optionsOf({
   seed,
