@@ -2,7 +2,7 @@
 
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
-import type { Field } from '../../src/tool/server/schema/field.ts'
+import type { Field } from '../../src/tool/operation/field.ts'
 import type { Route } from '../../src/tool/server/route/route.ts'
 import { ROUTES } from '../../src/tool/server/route/routes.ts'
 
@@ -186,7 +186,7 @@ const DESCRIPTION =
   'milliseconds since 1970, durations are milliseconds. A request may also give a duration as a text, such as `30s`.'
 
 function parameter(name: string, { help, schema, isRequired }: Field<unknown>): object {
-  return { name, in: 'query', description: help, required: isRequired, schema }
+  return { name, in: 'query', description: help, required: isRequired === true, schema }
 }
 
 function grantOf({ access: { right, kind, name, alsoReads, isInBody } }: Route): string {

@@ -1,20 +1,18 @@
 /** Finds the queue or topic that a command names; for a misspelt name the error suggests the nearest one. */
 
-import { MAP_KINDS } from '../../../api/data/map/map-kind.ts'
 import type { TroupeTopic } from '../../../api/message/topic.ts'
 import { invalidArgument, nearestName } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { definitionOf } from '../../server/service/dataset.ts'
+import { definitionOf, KIND } from '../../operation/dataset.ts'
 import type { Client } from '../line/command.ts'
 import type { Flags } from '../line/command-line.ts'
+import { flagsOf } from '../line/option-flag.ts'
 
 /** How long a command waits for the list of members, if it needs it only for a note. */
 const MEMBERS_MS = 5000
 
 /** The flag that says how a map was defined. */
-export const KIND_FLAG: Flags = {
-  kind: { value: 'KIND', help: `the kind of the map, if several have its name: ${MAP_KINDS.join(', ')}` },
-}
+export const KIND_FLAG: Flags = flagsOf({ kind: KIND })
 
 export async function checkQueue(client: Client, name: string, options: CallOptions): Promise<void> {
   const known = await client.cluster.queues(options)

@@ -2,10 +2,11 @@
 
 import { isSameMap, type KnownMap, type MapKind, mapWords, shortName } from '../../../api/data/map/catalogue.ts'
 import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
-import { MAP_KINDS, mapOfKind } from '../../../api/data/map/map-kind.ts'
+import { mapOfKind } from '../../../api/data/map/map-kind.ts'
 import type { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { ALL_NAMESPACES, Namespace } from '../../../contract/convention/namespace.ts'
+import { KIND } from '../../operation/dataset.ts'
 import type { Client, Terminal } from '../line/command.ts'
 import type { CommandLine } from '../line/command-line.ts'
 import { callOptions, clientOptions } from './client-command.ts'
@@ -78,11 +79,7 @@ export async function emptyMapNote(client: Client, map: KnownMap): Promise<strin
 }
 
 export function kindOf(line: CommandLine, flag = 'kind'): MapKind | undefined {
-  const given = line.text(flag)
-  const kind = MAP_KINDS.find((name) => name === given)
-  if (kind === undefined && given !== undefined)
-    throw line.wrong(`--${flag} must be ${MAP_KINDS.join(', ')}, got ${given}`)
-  return kind
+  return line.read(flag, KIND)
 }
 
 /** Returns the name that the cluster stores for a map, which begins with the namespace. */

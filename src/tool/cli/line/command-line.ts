@@ -2,9 +2,9 @@
 
 import { parseArgs } from 'node:util'
 import { defined, unknownName } from '../../../base/argument.ts'
-import { parseTime } from '../../../base/calendar/date.ts'
-import { millisOf } from '../../../base/duration.ts'
 import type { ReadLevel } from '../../../contract/contract.ts'
+import { type Field, optionalChoice, optionalInteger, splitList } from '../../operation/field.ts'
+import { duration, parseDuration, time } from '../../operation/time-field.ts'
 
 /** An option of a command. */
 export interface Flag {
@@ -100,12 +100,23 @@ export class CommandLine {
     return this.#typed.flags.get(flag) ?? []
   }
 
+  /** Reads a field from an option, or from the parameter at a place. */
+  read<Value>(from: string | number, { read, placeholder }: Field<Value>): Value {
+    const [name, texts] =
+      typeof from === 'number'
+        ? [this.#syntax.parameters[from] ?? '', this.parameters(from).slice(0, 1)]
+        : [`--${from}`, placeholder === undefined ? [String(this.has(from))] : this.texts(from)]
+    return read({
+      name,
+      texts,
+      isTyped: true,
+      wrong: (rule, text) => this.wrong(`${name} must be ${rule}, got '${text}'`),
+    })
+  }
+
   /** Returns the value of an option that accepts only these words. */
   choice<Word extends string>(flag: string, words: readonly Word[]): Word | undefined {
-    const text = this.text(flag)
-    const word = words.find((candidate) => candidate === text)
-    if (text === undefined || word !== undefined) return word
-    throw this.wrong(`--${flag} must be one of ${words.join(', ')}, got '${text}'`)
+    return this.read(flag, optionalChoice('', words))
   }
 
   /** Reads the value of an option as texts that are separated by commas, and removes the blanks around them. */
@@ -114,11 +125,7 @@ export class CommandLine {
   }
 
   count(flag: string, least = 0): number | undefined {
-    const text = this.text(flag)
-    if (text === undefined) return undefined
-    const value = Number(text)
-    if (/^\d+$/.test(text) && Number.isSafeInteger(value) && value >= least) return value
-    throw this.wrong(`--${flag} must be an integer of at least ${least}, got '${text}'`)
+    return this.read(flag, optionalInteger('', least))
   }
 
   counts(flag: string, least = 0): number[] | undefined {
@@ -128,30 +135,13 @@ export class CommandLine {
     })
   }
 
-  revision(flag: string): bigint | undefined {
-    const text = this.text(flag)
-    if (text === undefined) return undefined
-    if (/^\d{1,20}$/.test(text)) return BigInt(text)
-    throw this.wrong(`--${flag} must be a revision (digits), got '${text}'`)
-  }
-
   milliseconds(flag: string, least = 1): number | undefined {
-    const text = this.text(flag)
-    if (text === undefined) return undefined
-    const value = parseDuration(text)
-    if (value !== undefined && value >= least) return value
-    const rule = value === undefined ? 'a number with a unit, such as 500ms, 5s, 10m, 2h or 3d' : `at least ${least}ms`
-    throw this.wrong(`--${flag} must be ${rule}, got '${text}'`)
+    return this.read(flag, duration('', least))
   }
 
   /** Reads the value of an option as a date and time, in milliseconds since 1970. */
   time(flag: string): number | undefined {
-    const text = this.text(flag)
-    if (text === undefined) return undefined
-    const value = readTime(text)
-    if (value !== undefined) return value
-    const rule = 'a time that exists, such as 2031-12-24T18:00+01:00 (without a time zone: UTC)'
-    throw this.wrong(`--${flag} must be ${rule}, got '${text}'`)
+    return this.read(flag, time(''))
   }
 
   readLevel(flag: string): ReadLevel | undefined {
@@ -237,29 +227,4 @@ function checkParameters(command: Syntax, given: readonly string[]): void {
     const hint = command.takesCommand === true ? 'put -- before a command' : 'quote texts that contain blanks'
     throw new UsageError(`'${command.name}' takes ${takes}; '${extra}' is one too many (${hint})`, command.name)
   }
-}
-
-export function splitList(text: string): string[] {
-  return text
-    .split(',')
-    .map((item) => item.trim())
-    .filter((item) => item !== '')
-}
-
-/** Reads a date and time, or milliseconds since 1970. */
-export function readTime(text: string): number | undefined {
-  return /^\d{12,15}$/.test(text) ? Number(text) : parseTime(text)
-}
-
-/**
- * The least number without a unit that means milliseconds, as in version 0.1.0. Smaller numbers are probably meant as
- * seconds.
- */
-const LEAST_BARE_MS = 100
-
-/** Reads a duration such as `90s` or `1h30m`. */
-export function parseDuration(text: string): number | undefined {
-  if (/^\d+$/.test(text)) return Number(text) === 0 || Number(text) >= LEAST_BARE_MS ? Number(text) : undefined
-  const millis = millisOf(text)
-  return Number.isNaN(millis) ? undefined : millis
 }

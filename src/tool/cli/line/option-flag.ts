@@ -1,7 +1,10 @@
-/** Turns options of `open` into options of the command line. */
+/** Turns options of `open` and fields of operations into options of the command line. */
 
 import { OPTIONS, type OptionName } from '../../../api/runtime/option-table.ts'
-import type { Flag } from './command-line.ts'
+import { defined } from '../../../base/argument.ts'
+import type { Fields } from '../../operation/field.ts'
+import { show } from '../terminal/text.ts'
+import type { Flag, Flags } from './command-line.ts'
 
 /** Describes an option by its first sentence in the reference. */
 export function flagOf(name: OptionName, fallback: string = OPTIONS[name].default): Flag {
@@ -23,4 +26,21 @@ function placeholder(type: string): string {
 /** Returns the name of an option on the command line: turns `dataDir` into `data-dir`. */
 export function flagName(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
+}
+
+/** Describes fields in the style of a help page: in lower case, with semicolons, and with `--` before their names. */
+export function flagsOf(fields: Fields): Flags {
+  const flags = Object.entries(fields).map(([name, { help, placeholder: value, schema, isRequired }]) => {
+    const clauses = help
+      .slice(0, -1)
+      .split('. ')
+      .map((sentence) => sentence.charAt(0).toLowerCase() + sentence.slice(1))
+    if (value === 'TIME') clauses.push('such as 2031-12-24T18:00Z')
+    if (value !== undefined && schema.default !== undefined) clauses.push(`default: ${show(schema.default)}`)
+    const text = clauses
+      .join('; ')
+      .replace(/`(\w+)`/g, (code, other: string) => (other in fields ? `--${other}` : code))
+    return [name, { ...defined({ value }), help: isRequired ? `${text} (required)` : text }]
+  })
+  return Object.fromEntries(flags)
 }

@@ -87,3 +87,21 @@ export function forPeople(text: Lines): Result {
 export function failed(reason: string, exitCode: number = EXIT.failed): Result {
   return { text: reason, isAside: true, exitCode }
 }
+
+/** Yields a result for each item of a stream, until the signal of Ctrl-C aborts, or `--limit` is reached. */
+export async function* following<Item>(
+  line: CommandLine,
+  signal: AbortSignal,
+  items: AsyncIterable<Item>,
+  resultOf: (item: Item) => Result,
+): AsyncGenerator<Result> {
+  let left = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
+  try {
+    for await (const item of items) {
+      yield resultOf(item)
+      if (--left === 0) break
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error
+  }
+}

@@ -1,7 +1,9 @@
 /** Reads values and headers from the command line. */
 
+import { defined } from '../../../base/argument.ts'
 import { messageOf } from '../../../base/error.ts'
 import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
+import { HEADERS } from '../../operation/dataset.ts'
 import type { Terminal } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
 import { ENCODING_FLAG, isFilled, readInput, readLines, standardInput } from './input.ts'
@@ -60,18 +62,7 @@ export function parseJson(
   throw line.wrong(`${what}: a JSON number cannot hold ${rounded} exactly: put the number in quotes`)
 }
 
-export const HEADER_FLAGS: Flags = {
-  header: { value: 'NAME=TEXT', help: 'add a header; may be repeated' },
-}
-
 /** Returns the headers that the option `--header` gives. */
 export function headersOf(line: CommandLine): { readonly headers?: Readonly<Record<string, string>> } {
-  const given = line.texts('header')
-  if (given.length === 0) return {}
-  const headers = given.map((text): readonly [string, string] => {
-    const at = text.indexOf('=')
-    if (at < 1) throw line.wrong(`--header must be NAME=TEXT, got '${text}'`)
-    return [text.slice(0, at), text.slice(at + 1)]
-  })
-  return { headers: Object.fromEntries(headers) }
+  return defined({ headers: line.read('header', HEADERS) })
 }

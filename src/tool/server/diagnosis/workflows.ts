@@ -3,8 +3,8 @@
 import type { RunState, TroupeWorkflows } from '../../../api/workflow/definition/handle.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { NAMESPACE_MARK } from '../../../contract/convention/namespace.ts'
+import { UNFINISHED } from '../../operation/run.ts'
 import { isWorkflowData } from '../workflow/data.ts'
-import { UNFINISHED } from '../workflow/runs.ts'
 import { counted, type Found } from './problems.ts'
 
 /** The number at which a count stops. */

@@ -4,8 +4,8 @@ import { invalidArgument, unknownName } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { LATENCIES, LONGEST_LATENCY_MINUTES, quantilesOf } from '../../../telemetry/metric/latency.ts'
 import { LONGEST_MINUTES, sumPoints } from '../../../telemetry/metric/series.ts'
-import { choice, integer, optionalText, texts } from '../schema/field.ts'
-import { notFound } from '../service/dataset.ts'
+import { notFound } from '../../operation/dataset.ts'
+import { choice, integer, optionalText, required, texts } from '../../operation/field.ts'
 import type { FromAll } from '../service/peer-servers.ts'
 import type { Services } from '../service/services.ts'
 import { type Routes, route } from './route.ts'
@@ -15,11 +15,11 @@ const NODE = optionalText('Only the process of this node.')
 
 export const CHART_ROUTES: Routes = {
   'GET /api/series': route({
-    summary: 'Charts counters and gauges of `/metrics` over the last minutes, added up over all nodes.',
+    summary: 'Chart counters and gauges of `/metrics` over the last minutes, added up over all nodes.',
     access: READ,
     query: {
-      names: texts(
-        'A series, such as `troupe_queue_sent_total{queue="mails"}`. A counter comes as its rate per second.',
+      names: required(
+        texts('A series, such as `troupe_queue_sent_total{queue="mails"}`. A counter comes as its rate per second.'),
       ),
       minutes: integer('How far back the points go.', 1, LONGEST_MINUTES, LONGEST_MINUTES),
       node: NODE,
@@ -35,7 +35,7 @@ export const CHART_ROUTES: Routes = {
     },
   }),
   'GET /api/latency': route({
-    summary: 'Charts the quantiles of a duration, over all processes that serve this API.',
+    summary: 'Chart the quantiles of a duration, over all processes that serve this API.',
     access: READ,
     query: {
       of: choice(
@@ -59,12 +59,11 @@ export const CHART_ROUTES: Routes = {
 
 /** Returns the nodes whose answers a chart needs. */
 async function expectedNodes(
-  { troupe, engine }: Services,
+  { nodeNames }: Services,
   wanted: string | undefined,
   options: CallOptions,
 ): Promise<readonly string[]> {
-  const members = engine?.lacks.includes('nodes') === true ? [] : (await troupe.cluster.status(options)).members
-  const all = members.map(({ node }) => node)
+  const all = await nodeNames(options)
   if (wanted === undefined) return all
   if (all.includes(wanted)) return [wanted]
   throw notFound(unknownName('the cluster has no node', wanted, all))

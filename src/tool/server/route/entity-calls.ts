@@ -4,8 +4,8 @@ import type { WithEntitiesByName } from '../../../api/entity/call/by-name.ts'
 import { handlerFailure } from '../../../api/message/failure-record.ts'
 import { badArgument } from '../../../base/argument.ts'
 import { isTroupeError } from '../../../base/error.ts'
+import { text } from '../../operation/field.ts'
 import type { ReplyAnswer } from '../schema/answer/work.ts'
-import { text } from '../schema/field.ts'
 import { fromJson } from '../schema/json-value.ts'
 import { members, type Route, type Routes, route } from './route.ts'
 import { replyAnswer } from './sent.ts'
@@ -14,9 +14,9 @@ import { waitField } from './wait.ts'
 export const ENTITY_CALL_ROUTES: Routes = {
   'POST /api/entity/call': callRoute(
     'write',
-    'Calls a handler or query of an entity, and answers when its changes are committed. A running program must run the entity.',
+    'Call a handler or query of an entity, and answer when its changes are committed. A running program must run the entity.',
   ),
-  'POST /api/entity/query': callRoute('read', 'Calls a query of an entity, which changes nothing.'),
+  'POST /api/entity/query': callRoute('read', 'Call a query of an entity, which changes nothing.'),
 }
 
 function callRoute(right: 'read' | 'write', summary: string): Route<ReplyAnswer> {
@@ -27,7 +27,7 @@ function callRoute(right: 'read' | 'write', summary: string): Route<ReplyAnswer>
       entity: text('The name in the definition of the entity.'),
       id: text('The id of the entity.'),
       handler: text('The name of the handler or query.'),
-      wait: waitField('How many milliseconds to wait for the answer.', 1, 10_000),
+      wait: waitField('How long to wait for the answer.', 1, 10_000),
     },
     body: (json) => {
       const { input = [] } = members<'POST /api/entity/call'>('input')(json)

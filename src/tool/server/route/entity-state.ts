@@ -12,11 +12,11 @@ import { storageOf } from '../../../api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { defined } from '../../../base/argument.ts'
 import type { CallOptions, Revision } from '../../../contract/contract.ts'
+import { ignoreUnsupported, notFound, PAYLOADS, queueNamed } from '../../operation/dataset.ts'
+import { integer, optionalText, text, textOrEmpty } from '../../operation/field.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
 import type { EntityItem, TimerItem } from '../schema/answer/entity-state.ts'
-import { integer, optionalText, text, textOrEmpty } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
-import { ignoreUnsupported, notFound, PAYLOADS, queueNamed } from '../service/dataset.ts'
 import { listFields, pageOf } from './list.ts'
 import { type Routes, route } from './route.ts'
 
@@ -26,7 +26,7 @@ const READ = { right: 'read', kind: 'entity', name: 'entity' } as const
 
 export const ENTITY_STATE_ROUTES: Routes = {
   'GET /api/entity-types': route({
-    summary: 'Lists the definitions that have stored entities.',
+    summary: 'List the definitions that have stored entities.',
     access: { right: 'read', kind: 'entity' },
     query: listFields('entity', 'stored', 'failedTimers'),
     answer: async ({ troupe }, { query, options, may }) => {
@@ -46,7 +46,7 @@ export const ENTITY_STATE_ROUTES: Routes = {
     },
   }),
   'GET /api/entities': route({
-    summary: 'Lists the entities of a definition in the order of their ids.',
+    summary: 'List the entities of a definition in the order of their ids.',
     access: READ,
     query: {
       entity: ENTITY,
@@ -73,7 +73,7 @@ export const ENTITY_STATE_ROUTES: Routes = {
     },
   }),
   'GET /api/entity': route({
-    summary: 'Shows the state and the timers of an entity, without calling it.',
+    summary: 'Show the state and the timers of an entity, without calling it.',
     access: READ,
     query: { entity: ENTITY, id: text('The id of the entity.'), payloads: PAYLOADS },
     answer: async ({ troupe }, { query: { entity, id, payloads }, options }) => {

@@ -5,26 +5,28 @@ import { badArgument, defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Position } from '../../../contract/contract.ts'
+import { existingTopic, notFound, TOPIC } from '../../operation/dataset.ts'
+import { type Field, field, integer, optionalText, required, text, type ValuesOf } from '../../operation/field.ts'
+import { GROUP_NAME, RESET_GROUP } from '../../operation/topics.ts'
 import type { BatchAnswer } from '../schema/answer/topics.ts'
-import { type Field, integer, optionalText, required, text, type ValuesOf } from '../schema/field.ts'
-import { existingTopic, notFound, TOPIC } from '../service/dataset.ts'
 import { HttpGroupMember } from '../service/group-member.ts'
 import { nodeOf, placeIn } from '../service/holdings.ts'
+import { COMMIT_MS } from '../service/peer-servers.ts'
 import type { Services } from '../service/services.ts'
+import { routeOf } from './operation-route.ts'
 import { type Call, type Routes, route } from './route.ts'
+import { onTopic } from './targets.ts'
 import { leaseField, waitField } from './wait.ts'
 
 const CONSUME = { right: 'consume', kind: 'topic', name: 'topic' } as const
-const GROUP = { topic: TOPIC, group: text('The name of the group.') }
+const GROUP = { topic: TOPIC, group: GROUP_NAME }
 const RECEIPT = /^([1-9]\d{0,14})\.(.+@.*)$/
-/** How much longer another server may need for a commit than for an answer from its memory. */
-const COMMIT_MS: Millis = 6_000
 const MOST_MEMBERS = 1_000
 const RECEIVE = {
   ...GROUP,
   member: memberField('The `member` of the previous answer. Without it, or if it has ended, a new member joins.'),
-  wait: waitField('How many milliseconds to wait for records.'),
-  lease: leaseField('The member leaves the group unless it receives again within this many milliseconds.'),
+  wait: waitField('How long to wait for records.'),
+  lease: leaseField('The member leaves the group unless it receives again within this time.'),
   limit: integer('For a new member: the most records of a batch.', 1, 1_000, 100),
   from: positionField('For a new group: `earliest` (the default), `latest` or a time.'),
 }
@@ -33,7 +35,7 @@ type Receiving = Call<ValuesOf<typeof RECEIVE>>
 
 export const GROUP_ROUTES: Routes = {
   'POST /api/group/receive': route({
-    summary: 'Takes the next batch of a member of a consumer group. The same batch comes again until it is committed.',
+    summary: 'Take the next batch of a member of a consumer group. The same batch comes again until it is committed.',
     access: CONSUME,
     query: RECEIVE,
     answer: async (services, call) => {
@@ -44,7 +46,7 @@ export const GROUP_ROUTES: Routes = {
     },
   }),
   'POST /api/group/commit': route({
-    summary: 'Marks a batch as done. `changed` counts its records. Any node accepts this, also repeatedly.',
+    summary: 'Mark a batch as done. `changed` counts its records. Any node accepts this, also repeatedly.',
     access: CONSUME,
     query: { ...GROUP, receipt: text('The `receipt` of the batch.') },
     answer: async (services, { query }) => {
@@ -55,7 +57,7 @@ export const GROUP_ROUTES: Routes = {
     },
   }),
   'POST /api/group/leave': route({
-    summary: 'Ends a member, so that the others get its partitions at once.',
+    summary: 'End a member, so that the others get its partitions at once.',
     access: CONSUME,
     query: { ...GROUP, member: required(memberField('The `member` of the last answer.')) },
     answer: async (services, { query }) => {
@@ -64,42 +66,28 @@ export const GROUP_ROUTES: Routes = {
       return left === undefined ? { changed: 0, warning: 'the member has ended, or cannot be reached' } : { changed: 1 }
     },
   }),
-  'POST /api/group/reset': route({
-    summary: 'Moves a consumer group to another position. It must have no members.',
-    access: { ...CONSUME, right: 'admin' },
-    query: { ...GROUP, to: required(positionField('`earliest`, `latest` or a time.')) },
-    isAction: true,
-    answer: async ({ troupe }, { query, options }) => {
-      const topic = await existingTopic(troupe, query.topic, options)
+  'POST /api/group/reset': routeOf(RESET_GROUP, onTopic('admin'), {
+    note: 'It must have no members.',
+    query: { to: required(positionField('`earliest`, `latest` or a time.')) },
+    answer: async ({ perform, subject: topic, query, options }) => {
       if (!(await topic.groups(options)).some(({ group }) => group === query.group))
         throw notFound(`topic '${query.topic}' has no group '${query.group}': a new group begins at its \`from\``)
-      await topic.reset(query.group, query.to, options)
+      await perform({ to: query.to })
       return { changed: 1 }
     },
   }),
 }
 
 function memberField(help: string): Field<string | undefined> {
-  return {
-    ...optionalText(help),
-    read: (given, name) => {
-      if (given === undefined || /^[^@]+@/.test(given)) return given
-      throw badArgument(name, 'the `member` of an answer', given)
-    },
-  }
+  return field(optionalText(help), 'the `member` of an answer', (given) => (/^[^@]+@/.test(given) ? given : undefined))
 }
 
 function positionField(help: string): Field<Position | undefined> {
-  return {
-    help,
-    schema: { anyOf: [{ enum: ['earliest', 'latest'] }, { type: 'integer', minimum: 0 }] },
-    isRequired: false,
-    read: (given, name) => {
-      if (given === undefined || given === 'earliest' || given === 'latest') return given
-      if (/^\d{1,15}$/.test(given)) return { time: Number(given) }
-      throw badArgument(name, "'earliest', 'latest' or a time in milliseconds since 1970", given)
-    },
-  }
+  const schema = { anyOf: [{ enum: ['earliest', 'latest'] }, { type: 'integer', minimum: 0 }] }
+  return field<Position>({ help, schema }, "'earliest', 'latest' or a time in milliseconds since 1970", (given) => {
+    if (given === 'earliest' || given === 'latest') return given
+    return /^\d{1,15}$/.test(given) ? { time: Number(given) } : undefined
+  })
 }
 
 function placeOf({ namespace }: Services, { topic, group }: ValuesOf<typeof GROUP>): string {
@@ -144,3 +132,4 @@ async function receive(services: Services, call: Receiving, member: string, end:
 function ignoreEnded(error: unknown): undefined {
   if (!isTroupeError(error, 'FENCED', 'UNREACHABLE', 'OUTCOME_UNKNOWN')) throw error
 }
+

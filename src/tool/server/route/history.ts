@@ -5,14 +5,17 @@ import { followTopic } from '../../../api/message/follow.ts'
 import { eventsTopicOf, type FinishedMessage } from '../../../api/message/history.ts'
 import type { TopicRecord } from '../../../api/message/topic.ts'
 import { defined } from '../../../base/argument.ts'
+import { definitionOf, PAYLOADS, QUEUE, queueNamed } from '../../operation/dataset.ts'
+import { integer, optionalText } from '../../operation/field.ts'
+import { SEARCH_HISTORY } from '../../operation/queues.ts'
 import type { FinishedItem, QueueEventItem } from '../schema/answer/history.ts'
-import { choice, integer, optionalInteger, optionalText } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
 import { errorItem, VALUE_LIMIT, valueItem } from '../schema/message.ts'
-import { definitionOf, PAYLOADS, QUEUE, queueNamed } from '../service/dataset.ts'
 import { PageBuilder } from './list.ts'
+import { routeOf } from './operation-route.ts'
 import { FROM, resumed } from './resumed.ts'
 import { type Routes, route } from './route.ts'
+import { onQueue } from './targets.ts'
 
 const READ = { right: 'read', kind: 'queue', name: 'queue' } as const
 
@@ -24,29 +27,17 @@ interface StoredEvent extends Pick<QueueEventItem, 'type' | 'id' | 'key' | 'atte
 }
 
 export const HISTORY_ROUTES: Routes = {
-  'GET /api/queue/history': route({
-    summary: 'Lists and searches finished messages, the newest first. Programs must define the queue with `history`.',
-    access: READ,
+  'GET /api/queue/history': routeOf(SEARCH_HISTORY, onQueue('read'), {
+    note: 'Programs must define the queue with `history`.',
     query: {
-      queue: QUEUE,
-      state: choice('Which messages.', 'all', 'completed', 'dead'),
-      id: optionalText('Only the message with this id.'),
-      key: optionalText('Only messages with this key.'),
-      text: optionalText('Only messages whose id, key, value, result or error contains this text. Case is ignored.'),
-      error: optionalText('Only dead letters whose error contains this text. Case is ignored.'),
-      from: optionalInteger('Only messages that have finished at this time or later.', 0),
-      until: optionalInteger('Only messages that have finished before this time.', 0),
       after: optionalText('Only older entries than this one: `next` of the previous page.'),
       limit: integer('The most entries to return.', 1, 1_000, 100),
       payloads: PAYLOADS,
       valueLimit: VALUE_LIMIT,
     },
-    answer: async ({ troupe }, { query, options }) => {
-      const { queue, state, from, until, limit, payloads, valueLimit, ...search } = query
-      const range = { state: state === 'all' ? undefined : state, finishedAfter: from, finishedBefore: until }
-      const entries = troupe.queue(queueNamed(queue)).history({ ...options, ...defined({ ...search, ...range }) })
+    answer: async ({ perform, query: { after, limit, payloads, valueLimit } }) => {
       const page = new PageBuilder<FinishedItem>(limit)
-      for await (const entry of entries) {
+      for await (const entry of perform(defined({ after }))) {
         if (page.isFull) return { items: page.items, ...defined({ next: page.items.at(-1)?.cursor }) }
         page.add(finishedItem(entry, payloads, valueLimit))
       }
@@ -55,7 +46,7 @@ export const HISTORY_ROUTES: Routes = {
   }),
   'GET /api/queue/events': route({
     summary:
-      'Streams the events of a queue with `history`. An event `reset` tells when the client lacks earlier events.',
+      'Stream the events of a queue with `history`. An event `reset` tells when the client lacks earlier events.',
     access: READ,
     query: { queue: QUEUE, from: FROM, payloads: PAYLOADS },
     answer: async ({ troupe, ports }, call) => {

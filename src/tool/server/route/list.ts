@@ -1,8 +1,8 @@
 /** Answers requests for lists: the parameters that all lists have, and pages cut out of the whole list. */
 
+import { choice, type Field, integer, textOrEmpty } from '../../operation/field.ts'
 import { OWN_PREFIX } from '../access/grant.ts'
 import type { Page } from '../schema/answer/basic.ts'
-import { choice, type Field, integer, textOrEmpty } from '../schema/field.ts'
 
 /** The most items of a page: more than any page shows, and still a small answer. */
 const MOST_ITEMS = 10_000

@@ -1,22 +1,23 @@
 import type { Lock, LockState } from '../../../api/data/lock/lock.ts'
 import type { Millis } from '../../../base/time.ts'
+import { text } from '../../operation/field.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
 import type { LockItem } from '../schema/answer/locks.ts'
-import { integer, text } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
 import { type Held, nodeOf, placeIn } from '../service/holdings.ts'
 import { isWorkflowLock } from '../workflow/data.ts'
 import { isListed, listFields, pageOf } from './list.ts'
 import { type Routes, route } from './route.ts'
+import { leaseField, waitField } from './wait.ts'
 
 const LOCK = text('The name of the lock.')
 const RECEIPT = text('The receipt of the lock.')
-const TTL = integer('For how many milliseconds the lock is yours.', 1_000, 3_600_000, 30_000)
+const TTL = leaseField('For how long the lock is yours.')
 const WRITE = { right: 'write', kind: 'lock', name: 'lock' } as const
 
 export const LOCK_ROUTES: Routes = {
   'GET /api/locks': route({
-    summary: 'Lists the locks and offices that are held or waited for.',
+    summary: 'List the locks and offices that are held or waited for.',
     access: { right: 'read', kind: 'lock' },
     query: listFields('lock', 'waiting'),
     answer: async ({ troupe }, { query, options, may }) => {
@@ -26,9 +27,9 @@ export const LOCK_ROUTES: Routes = {
     },
   }),
   'POST /api/lock/acquire': route({
-    summary: 'Acquires a lock, and waits for it in line. Extend it before its time is over.',
+    summary: 'Acquire a lock, and wait for it in line. Extend it before its time is over.',
     access: WRITE,
-    query: { lock: LOCK, ttl: TTL, wait: integer('How many milliseconds to wait.', 0, 25_000, 0) },
+    query: { lock: LOCK, ttl: TTL, wait: waitField('How long to wait.', 0, 0) },
     isAction: true,
     answer: async (services, call) => {
       const { lock: name, ttl, wait } = call.query
@@ -40,7 +41,7 @@ export const LOCK_ROUTES: Routes = {
     },
   }),
   'POST /api/lock/extend': route({
-    summary: 'Keeps a lock for longer.',
+    summary: 'Keep a lock for longer.',
     access: WRITE,
     query: { lock: LOCK, receipt: RECEIPT, ttl: TTL },
     answer: async ({ nodes, clock, namespace }, { query: { lock, receipt, ttl } }) => {
@@ -50,7 +51,7 @@ export const LOCK_ROUTES: Routes = {
     },
   }),
   'POST /api/lock/release': route({
-    summary: 'Releases a lock.',
+    summary: 'Release a lock.',
     access: WRITE,
     query: { lock: LOCK, receipt: RECEIPT },
     isAction: true,

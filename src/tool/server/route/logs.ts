@@ -1,38 +1,24 @@
 import { defined } from '../../../base/argument.ts'
-import { LOG_LEVELS } from '../../../telemetry/log/event.ts'
-import { choice, integer, optionalText, textOrEmpty } from '../schema/field.ts'
-import { type Routes, route } from './route.ts'
+import { READ_LOG, SET_LOG_LEVEL } from '../../operation/cluster.ts'
+import { integer, optionalText } from '../../operation/field.ts'
+import { routeOf } from './operation-route.ts'
+import type { Routes } from './route.ts'
+import { onTroupe } from './targets.ts'
 
 export const LOG_ROUTES: Routes = {
-  'GET /api/logs': route({
-    summary: 'Lists the newest events of all nodes, the newest first.',
-    access: { right: 'read', kind: 'cluster' },
+  'GET /api/logs': routeOf(READ_LOG, onTroupe('read', 'cluster'), {
+    note: 'The newest comes first.',
     query: {
-      level: choice('The least important level.', ...LOG_LEVELS),
-      module: optionalText('Only events of this module, such as `disk`, or of this family, such as `actor`.'),
       after: optionalText('Only events after those of an earlier answer: its `next`.'),
       limit: integer('The most events of each node.', 1, 2_000, 200),
     },
-    answer: async ({ troupe }, { query: { level, module, after, limit }, options }) => {
-      const { events, ...rest } = await troupe.cluster.events({
-        ...options,
-        level,
-        limit,
-        ...defined({ module, after }),
-      })
+    answer: async ({ perform, query: { after, limit } }) => {
+      const { events, ...rest } = await perform(defined({ after, limit }))
       return { items: events.toReversed(), ...rest }
     },
   }),
-  'PUT /api/log-level': route({
-    summary: 'Sets the level from which on a module logs events, on all nodes until they restart.',
-    access: { right: 'admin', kind: 'cluster' },
-    query: {
-      module: textOrEmpty('The module; all without a level of their own if it is missing.'),
-      level: choice('The least important level that is logged.', 'info', 'debug', 'warn', 'error'),
-    },
-    isAction: true,
-    answer: async ({ troupe }, { query: { module, level }, options }) => ({
-      silent: await troupe.cluster.setLogLevel(module, level, options),
-    }),
+  'PUT /api/log-level': routeOf(SET_LOG_LEVEL, onTroupe('admin', 'cluster'), {
+    note: 'It holds until they restart.',
+    answer: async ({ perform }) => ({ silent: await perform() }),
   }),
 }

@@ -4,24 +4,24 @@ import { endOfPrefix } from '../../../api/data/key.ts'
 import type { MapConflict } from '../../../api/data/map/eventual-map.ts'
 import { withLifetime } from '../../../api/data/map/find-map.ts'
 import type { MapChange } from '../../../api/data/map/map.ts'
-import { eventualMap, mapOfKind, settleConflict } from '../../../api/data/map/map-kind.ts'
+import { eventualMap, handleOf, type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { followMap } from '../../../api/message/follow.ts'
 import { defined } from '../../../base/argument.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import { KIND, MAP, notFound, PAYLOADS } from '../../operation/dataset.ts'
+import { flag, integer, optionalText } from '../../operation/field.ts'
+import { CLEAR_MAP, DELETE_KEY, GET_KEY, PREFIX, SET_KEY, SETTLE_CONFLICT } from '../../operation/maps.ts'
 import type { PlacedEvent } from '../http/stream.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
 import type { ConflictItem, EntryChange } from '../schema/answer/maps.ts'
 import { entryItem, listedItem } from '../schema/entry.ts'
-import { flag, integer, optionalText, textOrEmpty } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
-import { KIND, MAP, notFound, PAYLOADS } from '../service/dataset.ts'
-import { meantMap, readKey, requestedMap } from '../service/map-handle.ts'
-import { EXPIRY, IF_REVISION, KEY } from './key.ts'
+import { meantMap, readKey } from '../service/map-handle.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
+import { routeOf, type Target } from './operation-route.ts'
 import { resumed } from './resumed.ts'
-import { type Call, type Routes, route } from './route.ts'
+import { type Routes, route } from './route.ts'
+import { onMap, onTroupe } from './targets.ts'
 
-const PREFIX = textOrEmpty('Only keys with this prefix.')
 const CONTEXT = optionalText(
   'Replaces only the values that this names: the `context` of a conflict. For eventually consistent maps.',
 )
@@ -32,9 +32,14 @@ const KEYS = {
   limit: integer('The most keys to return.', 1, 1_000, 100),
 }
 
+const READER: Target<{ readonly map: typeof MAP; readonly kind: typeof KIND }, Pick<KindMap, 'get'>> = {
+  ...onMap('read'),
+  open: (services, call) => ({ get: (key) => readKey(services, call, key) }),
+}
+
 export const MAP_ROUTES: Routes = {
   'GET /api/maps': route({
-    summary: 'Lists the maps that have keys.',
+    summary: 'List the maps that have keys.',
     access: { right: 'read', kind: 'map' },
     query: listFields('map', 'keys'),
     answer: async ({ troupe }, { query, options, may }) => {
@@ -46,7 +51,7 @@ export const MAP_ROUTES: Routes = {
     },
   }),
   'GET /api/map': route({
-    summary: 'Tells which map a name means, and how programs define it.',
+    summary: 'Tell which map a name means, and how programs define it.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND },
     answer: async (services, call) => {
@@ -60,7 +65,7 @@ export const MAP_ROUTES: Routes = {
     },
   }),
   'GET /api/entries': route({
-    summary: 'Lists the entries of a map in the order of their keys.',
+    summary: 'List the entries of a map in the order of their keys.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, ...KEYS, payloads: PAYLOADS },
     answer: async (services, call) => {
@@ -74,7 +79,7 @@ export const MAP_ROUTES: Routes = {
     },
   }),
   'GET /api/conflicts': route({
-    summary: 'Lists the keys of an eventually consistent map whose values are in conflict.',
+    summary: 'List the keys of an eventually consistent map whose values are in conflict.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, ...KEYS, payloads: PAYLOADS },
     answer: ({ troupe }, { query, options }) =>
@@ -84,79 +89,50 @@ export const MAP_ROUTES: Routes = {
         (conflict) => conflictItem(conflict, query.payloads),
       ),
   }),
-  'PUT /api/conflict': route({
-    summary:
-      'Replaces the values of a key that are in conflict, also within a `crdt` value. The body is the value alone.',
-    access: { right: 'write', kind: 'map', name: 'map' },
+  'PUT /api/conflict': routeOf(SETTLE_CONFLICT, onTroupe('write', 'map'), {
+    note: 'The body is the value alone.',
     query: {
-      map: MAP,
-      key: KEY,
-      path: optionalText('The `path` of the values, if the key has conflicts at several.'),
       context: optionalText('The `context` of the conflict. The request fails if the values have changed since.'),
     },
     body: (json) => fromJson(json as JsonValue),
-    isAction: true,
-    answer: async ({ troupe }, { query, body, options }) => {
-      const changed = await settleConflict(troupe, { ...query, value: body }, options)
+    answer: async ({ perform, query: { context }, body }) => {
+      const changed = await perform({ value: body, ...defined({ context }) })
       if (changed === 0) throw notFound('the key has no values in conflict')
       return { changed }
     },
   }),
-  'GET /api/value': route({
-    summary: 'Reads a key.',
-    access: { right: 'read', kind: 'map', name: 'map' },
-    query: { map: MAP, kind: KIND, key: KEY },
-    answer: async (services, call) => {
-      const { key } = call.query
-      const found = await readKey(services, call, key)
+  'GET /api/value': routeOf(GET_KEY, READER, {
+    answer: async ({ perform, query: { key } }) => {
+      const found = await perform()
       if (found !== undefined) return entryItem({ key, ...found }, true)
       throw notFound('the map has no such key')
     },
   }),
-  'PUT /api/value': route({
-    summary: 'Writes a key. The body is the value alone.',
-    access: { right: 'write', kind: 'map', name: 'map' },
-    query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT, ...EXPIRY },
+  'PUT /api/value': routeOf(SET_KEY, onMap('write', { open: mapOfKind }), {
+    note: 'The body is the value alone.',
+    query: { context: CONTEXT },
     body: (json) => fromJson(json as JsonValue),
-    isAction: true,
-    answer: async (services, call) => {
-      const { query, body } = call
-      const { revision } = await mapOfKind(services.troupe, await meantMap(services, call, 'write')).set(
-        query.key,
-        body,
-        writeOptions(call),
-      )
+    answer: async ({ perform, query: { context }, body }) => {
+      const { revision } = await perform({ value: body, ...defined({ context }) })
       return { revision: `${revision}` }
     },
   }),
-  'DELETE /api/value': route({
-    summary: 'Deletes a key.',
-    access: { right: 'write', kind: 'map', name: 'map' },
-    query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT },
-    isAction: true,
-    answer: async (services, call) => {
-      const { query } = call
-      const map = await meantMap(services, { ...call, needsTtl: false }, 'write')
-      const { existed } = await mapOfKind(services.troupe, map).delete(query.key, writeOptions(call))
-      return { changed: existed ? 1 : 0 }
-    },
-  }),
-  'POST /api/map/clear': route({
-    summary: 'Deletes a map with all its keys.',
-    access: { right: 'admin', kind: 'map', name: 'map' },
-    query: { map: MAP, kind: KIND },
-    isAction: true,
-    answer: async (services, call) => ({
-      changed: await (await requestedMap(services, { ...call, isCleared: true }, 'admin')).clear(call.options),
+  'DELETE /api/value': routeOf(DELETE_KEY, onMap('write', { open: mapOfKind, needsTtl: false }), {
+    query: { context: CONTEXT },
+    answer: async ({ perform, query: { context } }) => ({
+      changed: (await perform(defined({ context }))).existed ? 1 : 0,
     }),
   }),
+  'POST /api/map/clear': routeOf(CLEAR_MAP, onMap('admin', { isCleared: true }), {
+    answer: async ({ perform }) => ({ changed: await perform() }),
+  }),
   'GET /api/watch': route({
-    summary: 'Streams the changes of a map from now on, or after the event in the header `Last-Event-ID`.',
+    summary: 'Stream the changes of a map from now on, or after the event in the header `Last-Event-ID`.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, prefix: PREFIX, payloads: PAYLOADS, resume: RESUME },
     answer: async (services, call): Promise<AsyncIterable<EntryChange | PlacedEvent>> => {
-      const { prefix, payloads, resume } = call.query
-      const map = await requestedMap(services, call, 'read')
+      const { prefix = '', payloads, resume } = call.query
+      const map = handleOf(services.troupe, await meantMap(services, call, 'read'))
       if (!resume && call.header('last-event-id') === undefined)
         return changes(map.watch({ prefix, signal: call.lasting }), payloads)
       return resumed(services.ports, call, { follow: (client) => followMap(map, client, { prefix }), show: changeItem })
@@ -165,14 +141,14 @@ export const MAP_ROUTES: Routes = {
 }
 
 interface KeysQuery {
-  readonly prefix: string
+  readonly prefix: string | undefined
   readonly after: string | undefined
   readonly limit: number
 }
 
 /** Returns a page of the items that `scan` yields in the order of their keys. */
 async function keysOf<Found, Item extends { readonly key: string }>(
-  { prefix, after, limit }: KeysQuery,
+  { prefix = '', after, limit }: KeysQuery,
   scan: (range: { readonly from: string; readonly until?: string; readonly limit: number }) => AsyncIterable<Found>,
   itemOf: (found: Found) => Item,
 ): Promise<{ readonly items: readonly Item[]; readonly next?: string }> {
@@ -205,13 +181,4 @@ async function* changes(source: AsyncIterable<MapChange<unknown>>, payloads: boo
 
 function changeItem(change: MapChange<unknown>, payloads: boolean): EntryChange {
   return { type: change.type, ...entryItem(change, payloads && change.type === 'set') }
-}
-
-/** Adds the condition and the expiry of a write to its options. A map refuses an option that its kind does not have. */
-function writeOptions({
-  query,
-  options,
-}: Call<Partial<Record<'ifRevision' | 'context' | 'ttl' | 'keepTtl', unknown>>, unknown>): CallOptions {
-  const { ifRevision, context, ttl, keepTtl } = query
-  return { ...options, ...defined({ ifRevision, context, ttl, keepTtl }) }
 }

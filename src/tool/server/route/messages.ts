@@ -1,38 +1,34 @@
 /** Routes about single messages. */
 
-import type { InspectedQueueMessage, MessageName } from '../../../api/message/queue/inspected-message.ts'
-import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { defined, invalidArgument } from '../../../base/argument.ts'
+import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
+import { defined } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import { notFound, PAYLOADS, QUEUE, queueNamed } from '../../operation/dataset.ts'
+import { choice, integer, optionalText } from '../../operation/field.ts'
+import { DEAD_LETTERS, INSPECT_MESSAGE, MESSAGE_NAME, messageName, REMOVE_MESSAGE } from '../../operation/queues.ts'
 import type { MessageItem } from '../schema/answer/queues.ts'
-import { choice, type Field, integer, optionalText, type ValuesOf } from '../schema/field.ts'
 import { messageAnswer, messageItem, VALUE_LIMIT } from '../schema/message.ts'
-import { notFound, PAYLOADS, QUEUE, queueNamed } from '../service/dataset.ts'
 import { FlowTree } from '../service/flow-tree.ts'
 import { Causes } from './cause.ts'
 import { PageBuilder } from './list.ts'
 import { pageByTime } from './message-order.ts'
+import { changedOne, routeOf } from './operation-route.ts'
 import { type Routes, route } from './route.ts'
 import { isSelected, SELECTION_FIELDS } from './selection.ts'
+import { onQueue } from './targets.ts'
 
 /** The most messages that one request reads to find those that fit its filter. */
 const MOST_READ = 100_000
 const MOST_CAUSES = 50
 const CAUSES_MS: Millis = 1000
 const FILTERS = {
-  reason: SELECTION_FIELDS.reason,
-  error: SELECTION_FIELDS.error,
+  ...DEAD_LETTERS,
   filter: optionalText('Only messages whose key contains this text.'),
-}
-export const NAME: Readonly<Record<'id' | 'deduplicate', Field<string | undefined>>> = {
-  id: optionalText('The id of the message.'),
-  deduplicate: optionalText('Instead of `id`: the id that the sender of the message chose.'),
 }
 
 export const MESSAGE_ROUTES: Routes = {
   'GET /api/messages': route({
-    summary: 'Lists messages in their order, without taking them.',
+    summary: 'List messages in their order, without taking them.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
     query: {
       queue: QUEUE,
@@ -76,25 +72,24 @@ export const MESSAGE_ROUTES: Routes = {
       }
     },
   }),
-  'GET /api/message': route({
-    summary: 'Shows a message with its attempts.',
-    access: { right: 'read', kind: 'queue', name: 'queue' },
-    query: { queue: QUEUE, ...NAME, payloads: PAYLOADS },
-    answer: async ({ troupe }, { query, options }) =>
-      messageAnswer(await existingMessage(troupe, query, options), query.payloads),
+  'GET /api/message': routeOf(INSPECT_MESSAGE, onQueue('read'), {
+    query: { payloads: PAYLOADS },
+    answer: async ({ perform, query }) => messageAnswer(existing(await perform()), query.payloads),
   }),
   'GET /api/flow': route({
-    summary: 'Shows a flow with its children. The message may be the flow or one of them.',
+    summary: 'Show a flow with its children. The message may be the flow or one of them.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
-    query: { queue: QUEUE, ...NAME, payloads: PAYLOADS },
+    query: { queue: QUEUE, ...MESSAGE_NAME, payloads: PAYLOADS },
     answer: async (services, { query, options, may }) => {
       const mayRead = (queue: string): boolean => may('read', 'queue', queue)
-      const message = await existingMessage(services.troupe, query, options)
+      const message = existing(
+        await services.troupe.queue(queueNamed(query.queue)).inspect(messageName(query), options),
+      )
       return new FlowTree(services, { options, payloads: query.payloads, mayRead }).around(query.queue, message)
     },
   }),
   'GET /api/causes': route({
-    summary: 'Groups failed messages by their cause: the reason, and the last error without its ids and numbers.',
+    summary: 'Group failed messages by their cause: the reason, and the last error without its ids and numbers.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
     query: {
       queue: QUEUE,
@@ -116,29 +111,10 @@ export const MESSAGE_ROUTES: Routes = {
       return { items: items.slice(0, MOST_CAUSES), total: items.length, read, isPartial }
     },
   }),
-  'DELETE /api/message': route({
-    summary: 'Removes a message, whatever its state.',
-    access: { right: 'admin', kind: 'queue', name: 'queue' },
-    query: { queue: QUEUE, ...NAME },
-    isAction: true,
-    answer: async ({ troupe }, { query, options }) => ({
-      changed: (await troupe.queue(queueNamed(query.queue)).remove(nameOf(query), options)) ? 1 : 0,
-    }),
-  }),
+  'DELETE /api/message': routeOf(REMOVE_MESSAGE, onQueue('admin'), { answer: changedOne }),
 }
 
-async function existingMessage(
-  troupe: Troupe,
-  query: ValuesOf<typeof NAME> & { readonly queue: string },
-  options: CallOptions,
-): Promise<InspectedQueueMessage> {
-  const found = await troupe.queue(queueNamed(query.queue)).inspect(nameOf(query), options)
+function existing(found: InspectedQueueMessage | undefined): InspectedQueueMessage {
   if (found === undefined) throw notFound('there is no such message: it is done, was removed, or never existed')
   return found
-}
-
-export function nameOf({ id, deduplicate }: ValuesOf<typeof NAME>): MessageName {
-  if (id !== undefined && deduplicate === undefined) return id
-  if (id === undefined && deduplicate !== undefined) return { deduplicate }
-  throw invalidArgument('the query must have either `id` or `deduplicate`')
 }

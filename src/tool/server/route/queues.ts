@@ -2,23 +2,25 @@ import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import { invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
+import { notFound, QUEUE, queueNamed } from '../../operation/dataset.ts'
+import { flag, text } from '../../operation/field.ts'
+import { DELETE_QUEUE, PAUSE_QUEUE, REDRIVE_TO, RESUME_QUEUE, WHAT } from '../../operation/queues.ts'
 import type { ChangedSome, QueueItem } from '../schema/answer/queues.ts'
-import { choice, flag, optionalText, text } from '../schema/field.ts'
-import { notFound, QUEUE, queueNamed } from '../service/dataset.ts'
 import type { Services } from '../service/services.ts'
 import { isListed, listFields, pageOf } from './list.ts'
-import { type Route, type Routes, route } from './route.ts'
+import { changedOne, routeOf } from './operation-route.ts'
+import { type Routes, route } from './route.ts'
 import { scheduleItem } from './schedules.ts'
 import { changeSome, countQuickly, countSome, LIMIT, type Limited, removeSome, SELECTION_FIELDS } from './selection.ts'
 import { SHOWN, Shown, type What } from './shown.ts'
+import { onQueue } from './targets.ts'
 import { BACKGROUND, inPortions } from './tasks.ts'
 
 const ADMIN = { right: 'admin', kind: 'queue', name: 'queue' } as const
-const WHAT = choice('Which messages: those that are not dead, the dead letters, or both.', 'waiting', 'dead', 'all')
 
 export const QUEUE_ROUTES: Routes = {
   'GET /api/queues': route({
-    summary: 'Lists queues with the number of their messages.',
+    summary: 'List queues with the number of their messages.',
     access: { right: 'read', kind: 'queue' },
     query: listFields('queue', 'waiting', 'delayed', 'leased', 'dead', 'oldestWaitingMs', 'consumers', 'isPaused'),
     answer: async ({ troupe }, { query, options, may }) => {
@@ -28,7 +30,7 @@ export const QUEUE_ROUTES: Routes = {
     },
   }),
   'GET /api/queue': route({
-    summary: 'Describes a queue with its workers and schedules.',
+    summary: 'Describe a queue with its workers and schedules.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
     query: { queue: QUEUE },
     answer: async ({ troupe, engine }, { query: { queue }, options }) => {
@@ -45,10 +47,10 @@ export const QUEUE_ROUTES: Routes = {
       }
     },
   }),
-  'POST /api/queue/pause': switchRoute('pause', 'Stops deliveries. Sending still works.'),
-  'POST /api/queue/resume': switchRoute('resume', 'Starts deliveries again.'),
+  'POST /api/queue/pause': routeOf(PAUSE_QUEUE, onQueue('admin'), { note: 'Sending still works.', answer: changedOne }),
+  'POST /api/queue/resume': routeOf(RESUME_QUEUE, onQueue('admin'), { answer: changedOne }),
   'GET /api/selection': route({
-    summary: 'Counts messages, so that an action can change exactly these.',
+    summary: 'Count messages, so that an action can change exactly these.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
     query: {
       queue: QUEUE,
@@ -66,7 +68,7 @@ export const QUEUE_ROUTES: Routes = {
     },
   }),
   'POST /api/queue/purge': route({
-    summary: 'Removes messages for good.',
+    summary: 'Remove messages for good.',
     access: ADMIN,
     query: {
       queue: QUEUE,
@@ -85,11 +87,11 @@ export const QUEUE_ROUTES: Routes = {
     },
   }),
   'POST /api/queue/redrive': route({
-    summary: 'Sends dead letters back to the queue, or to another one.',
+    summary: 'Send dead letters back to the queue, or to another one.',
     access: ADMIN,
     query: {
       queue: QUEUE,
-      to: optionalText('Move them to this queue, which must exist.'),
+      to: REDRIVE_TO,
       ...SELECTION_FIELDS,
       limit: LIMIT,
       background: BACKGROUND,
@@ -110,7 +112,7 @@ export const QUEUE_ROUTES: Routes = {
     },
   }),
   'POST /api/queue/retry': route({
-    summary: 'Delivers a message now: a delayed one, or a dead letter.',
+    summary: 'Deliver a message now: a delayed one, or a dead letter.',
     access: ADMIN,
     query: { queue: QUEUE, id: text('The id of the message.') },
     isAction: true,
@@ -123,19 +125,16 @@ export const QUEUE_ROUTES: Routes = {
       return { changed: await queue.redrive({ ...options, ids: [id] }) }
     },
   }),
-  'POST /api/queue/delete': route({
-    summary: 'Deletes a queue with its messages. It must have no workers and no schedules.',
-    access: ADMIN,
-    query: { queue: QUEUE, shown: SHOWN },
-    isAction: true,
-    answer: async ({ troupe }, { query: { queue: name, shown }, options }) => {
-      const queue = troupe.queue(queueNamed(name))
-      if (shown !== undefined && !(await new Shown('all', shown).isAll(queue, options)))
-        throw new TroupeError(
-          'CONFLICT',
-          `queue '${name}' has got new messages since they were counted: count them again`,
-        )
-      return { changed: await queue.delete(options) }
+  'POST /api/queue/delete': routeOf(DELETE_QUEUE, onQueue('admin'), {
+    note: 'It must have no workers and no schedules.',
+    query: { shown: SHOWN },
+    answer: async ({ perform, subject, query: { queue, shown }, options }) => {
+      if (shown === undefined || (await new Shown('all', shown).isAll(subject, options)))
+        return { changed: await perform() }
+      throw new TroupeError(
+        'CONFLICT',
+        `queue '${queue}' has got new messages since they were counted: count them again`,
+      )
     },
   }),
 }
@@ -160,19 +159,6 @@ async function purgeSome(
   throw invalidArgument(
     "`after` and `limit` select dead letters or counted messages: set `what` to 'dead', or add `shown`",
   )
-}
-
-function switchRoute(change: 'pause' | 'resume', summary: string): Route<{ readonly changed: number }> {
-  return route({
-    summary,
-    access: ADMIN,
-    query: { queue: QUEUE },
-    isAction: true,
-    answer: async ({ troupe }, { query: { queue }, options }) => {
-      await troupe.queue(queueNamed(queue))[change](options)
-      return { changed: 1 }
-    },
-  })
 }
 
 function queueItem({ name, consumers, isFull: _isFull, ...counts }: NamedQueueStats): QueueItem {

@@ -5,14 +5,15 @@ import { comparePoints, pointOf } from '../../../base/key/key-interval.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import { Namespace } from '../../../contract/convention/namespace.ts'
 import type { GroupStatus } from '../../../contract/model/status.ts'
+import { servedRanges } from '../../operation/cluster.ts'
+import { MAP } from '../../operation/dataset.ts'
 import type { RangeItem } from '../schema/answer/maps.ts'
-import { MAP } from '../service/dataset.ts'
 import { meantMap } from '../service/map-handle.ts'
 import { type Routes, route } from './route.ts'
 
 export const RANGE_ROUTES: Routes = {
   'GET /api/ranges': route({
-    summary: 'Lists the ranges of a map with `sharding`, each with its shard. Other maps have none.',
+    summary: 'List the ranges of a map with `sharding`, each with its shard. Other maps have none.',
     // `GET /api/cluster` shows the same boundaries.
     access: { right: 'read', kind: 'cluster' },
     query: { map: MAP },
@@ -26,21 +27,14 @@ export const RANGE_ROUTES: Routes = {
 
 function rangesOf(map: string, groups: readonly GroupStatus[]): readonly RangeItem[] {
   const start = pointOf(map, '')
-  // A shard that still copies its keys does not serve them yet.
-  const all = groups
-    .flatMap((group) =>
-      group.from === undefined || group.copies !== undefined
-        ? []
-        : [group.from, ...(group.further ?? [])].map((point) => ({ point, group })),
-    )
-    .toSorted((one, other) => comparePoints(one.point, other.point))
+  const all = servedRanges(groups)
   // The first range of a map usually begins in the map before it.
-  const first = all.findLastIndex(({ point }) => comparePoints(point, start) <= 0)
-  const own = all.filter(({ point }, at) => at === first || point.map === start.map)
-  return own.map(({ point, group: { shard, leader, replicas, home } }, at) => ({
-    from: at === 0 ? '' : point.key,
+  const first = all.findLastIndex(({ from }) => comparePoints(from, start) <= 0)
+  const own = all.filter(({ from }, at) => at === first || from.map === start.map)
+  return own.map(({ from, shard, leader, replicas, home }, at) => ({
+    from: at === 0 ? '' : from.key,
     shard: Number(shard),
     replicas,
-    ...defined({ until: own[at + 1]?.point.key, leader, home }),
+    ...defined({ until: own[at + 1]?.from.key, leader, home }),
   }))
 }

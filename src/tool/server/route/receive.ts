@@ -3,23 +3,23 @@
 import { defined } from '../../../base/argument.ts'
 import { dueTimeOf } from '../../../contract/convention/schedule.ts'
 import { FIRING_HEADER } from '../../../contract/model/rules.ts'
+import { QUEUE, queueNamed } from '../../operation/dataset.ts'
+import { integer, optionalText } from '../../operation/field.ts'
 import type { ReceivedItem } from '../schema/answer/work.ts'
-import { integer, optionalText } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
-import { QUEUE, queueNamed } from '../service/dataset.ts'
 import { type ClientMessage, receiveMessages } from '../service/reception.ts'
 import { type Routes, route } from './route.ts'
 import { leaseField, waitField } from './wait.ts'
 
 export const RECEIVE_ROUTES: Routes = {
   'POST /api/receive': route({
-    summary: 'Takes messages, and waits for the first one. Settle each with `POST /api/settle`.',
+    summary: 'Take messages, and wait for the first one. Settle each with `POST /api/settle`.',
     access: { right: 'consume', kind: 'queue', name: 'queue' },
     query: {
       queue: QUEUE,
-      wait: waitField('How many milliseconds to wait for a message.'),
+      wait: waitField('How long to wait for a message.'),
       limit: integer('The most messages to take.', 1, 100, 1),
-      lease: leaseField('For how many milliseconds the messages are yours.'),
+      lease: leaseField('For how long the messages are yours.'),
       consumer: optionalText('The name of the receiver in the statistics of the queue.'),
     },
     answer: async (services, call) => {

@@ -3,10 +3,10 @@
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import { defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { notFound, QUEUE, queueNamed } from '../../operation/dataset.ts'
+import { MESSAGE_NAME, messageName } from '../../operation/queues.ts'
 import type { ResultAnswer } from '../schema/answer/work.ts'
-import { toJson } from '../schema/json-value.ts'
-import { notFound, QUEUE, queueNamed } from '../service/dataset.ts'
-import { NAME, nameOf } from './messages.ts'
+import { optionalJson } from '../schema/json-value.ts'
 import { type Routes, route } from './route.ts'
 import { readMessage } from './send.ts'
 import { replyAnswer, sentOptions, sentValue } from './sent.ts'
@@ -15,9 +15,9 @@ import { waitField } from './wait.ts'
 export const RESULT_ROUTES: Routes = {
   'POST /api/request': route({
     summary:
-      'Sends a message, and answers with its result. Fails with `DEAD_LETTER`, or after `wait` with `OUTCOME_UNKNOWN` and the id in `details.id`.',
+      'Send a message, and answer with its result. Fails with `DEAD_LETTER`, or after `wait` with `OUTCOME_UNKNOWN` and the id in `details.id`.',
     access: { right: 'write', kind: 'queue', name: 'queue', alsoReads: true },
-    query: { queue: QUEUE, wait: waitField('How many milliseconds to wait for the result.', 1) },
+    query: { queue: QUEUE, wait: waitField('How long to wait for the result.', 1) },
     body: readMessage,
     isAction: true,
     answer: ({ troupe }, { query, body, header, lasting }) =>
@@ -32,16 +32,16 @@ export const RESULT_ROUTES: Routes = {
         }),
   }),
   'GET /api/result': route({
-    summary: 'Tells the state of a message, with its progress, its latest error or its result.',
+    summary: 'Tell the state of a message, with its progress, its latest error or its result.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
     query: {
       queue: QUEUE,
-      ...NAME,
-      wait: waitField('How many milliseconds to wait until the message is done or dead. `state` tells if it is.', 0, 0),
+      ...MESSAGE_NAME,
+      wait: waitField('How long to wait until the message is done or dead. `state` tells if it is.', 0, 0),
     },
     answer: async ({ troupe }, { query, options, lasting }) => {
       const queue = troupe.queue(queueNamed(query.queue))
-      let found = await queue.inspect(nameOf(query), options)
+      let found = await queue.inspect(messageName(query), options)
       if (found !== undefined && query.wait > 0 && found.state !== 'done' && found.state !== 'dead') {
         const { id } = found
         try {
@@ -64,6 +64,10 @@ export const RESULT_ROUTES: Routes = {
 }
 
 function resultAnswer({ id, state, result, progress, lastError, death }: InspectedQueueMessage): ResultAnswer {
-  const shown = progress === undefined ? undefined : toJson(progress)
-  return { id, state, ...replyAnswer(result), ...defined({ progress: shown, error: lastError, death }) }
+  return {
+    id,
+    state,
+    ...replyAnswer(result),
+    ...defined({ progress: optionalJson(progress), error: lastError, death }),
+  }
 }

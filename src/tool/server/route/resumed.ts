@@ -6,8 +6,8 @@ import { isTroupeError } from '../../../base/error.ts'
 import type { TimePorts } from '../../../base/time.ts'
 import { Feed } from '../../../call/feed.ts'
 import { orAborted } from '../../../call/pause.ts'
+import { choice, type Field } from '../../operation/field.ts'
 import { PlacedEvent } from '../http/stream.ts'
-import { choice, type Field } from '../schema/field.ts'
 import type { Call } from './route.ts'
 
 export const FROM: Field<'latest' | 'earliest'> = choice(

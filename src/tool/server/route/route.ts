@@ -4,13 +4,14 @@ import { badArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
 import { decodeText } from '../../../base/value/encoding.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import type { Fields, ValuesOf } from '../../operation/field.ts'
 import { checkGranted, type Grant, isGranted, type Kind, type Need, type Right } from '../access/grant.ts'
 import { checkJson } from '../access/guard.ts'
 import type { HttpRequest } from '../http/exchange.ts'
+import { readQuery } from '../http/query.ts'
 import type { PlacedEvent } from '../http/stream.ts'
 import type { Answers, Streams } from '../schema/answer/table.ts'
 import type { Bodies } from '../schema/body.ts'
-import { type Fields, readQuery, type ValuesOf } from '../schema/field.ts'
 import { parseJson } from '../schema/json-value.ts'
 import type { Services } from '../service/services.ts'
 
@@ -53,7 +54,7 @@ export interface Call<Query, Body = undefined> {
 }
 
 /** Reads the body of a request, whose size was checked before. */
-export type BodyReader<Body> = (body: unknown) => Body
+export type BodyReader<Body> = ((body: unknown) => Body) & { readonly members?: ReadonlySet<string> }
 
 interface Facts<Query extends Fields, Body, Answer> {
   /** Describes the route in a sentence, for `/openapi.json`. */
@@ -132,11 +133,12 @@ export function members<Place extends keyof Bodies>(
   ...names: readonly (keyof Bodies[Place] & string)[]
 ): BodyReader<Bodies[Place]> {
   const known = new Set<string>(names)
-  return (body) => {
+  const read = (body: unknown): Bodies[Place] => {
     if (Array.isArray(body)) throw badArgument('the body', 'an object', body)
     refuseUnknownOptions('the body', body as object, known)
     return body as Bodies[Place]
   }
+  return Object.assign(read, { members: known })
 }
 
 async function textOf(request: Asked['request']): Promise<string> {

@@ -1,64 +1,70 @@
 /** Routes that start, read and operate one run of a workflow. */
 
 import type { WorkflowHandle } from '../../../api/workflow/call/handle.ts'
-import type { RunHandle, RunSignalOptions, TroupeWorkflow } from '../../../api/workflow/definition/handle.ts'
-import { badArgument, defined, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import type { RunHandle, TroupeWorkflow } from '../../../api/workflow/definition/handle.ts'
+import { invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import { readTraceparent, writeTraceparent } from '../../../telemetry/span.ts'
-import type { Changed, JsonValue } from '../schema/answer/basic.ts'
-import type { ReplyAnswer } from '../schema/answer/work.ts'
+import { PAYLOADS } from '../../operation/dataset.ts'
+import { choice, integer, text, type ValuesOf } from '../../operation/field.ts'
+import { awaitEnd, existingRun } from '../../operation/run.ts'
+import {
+  CANCEL_RUN,
+  FORK_RUN,
+  KILL_RUN,
+  QUERY_RUN,
+  RESUME_RUN,
+  SIGNAL_RUN,
+  START_RUN,
+  STREAM_RUN,
+  UPDATE_RUN,
+} from '../../operation/workflows.ts'
+import type { Right } from '../access/grant.ts'
+import type { JsonValue } from '../schema/answer/basic.ts'
 import type { RunEventItem } from '../schema/answer/workflows.ts'
-import type { SignalBody, UpdateBody } from '../schema/body.ts'
-import { choice, integer, optionalInteger, optionalText, text, type ValuesOf } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { eventItem, runAnswer } from '../schema/run.ts'
-import { PAYLOADS } from '../service/dataset.ts'
 import type { Services } from '../service/services.ts'
-import { labelsField } from '../workflow/labels.ts'
-import { askRun, awaitEnd, existingRun } from '../workflow/runs.ts'
 import { offsetAfter, streamEvents } from '../workflow/stream.ts'
 import { PageBuilder } from './list.ts'
-import { members, type Route, type Routes, route } from './route.ts'
+import { changedOne, routeOf, type Target } from './operation-route.ts'
+import { members, type Routes, route } from './route.ts'
 import { replyAnswer } from './sent.ts'
 import { waitField } from './wait.ts'
 
 const READ = { right: 'read', kind: 'workflow', name: 'workflow' } as const
-const WRITE = { ...READ, right: 'write' } as const
-const ADMIN = { ...READ, right: 'admin' } as const
 const RUN = { workflow: text('The name of the workflow.'), id: text('The id of the run.') }
 const SIGNAL_MEMBERS = ['name', 'value', 'deduplicate'] as const
+const NEEDS_PROGRAM = 'A running program must execute the workflow.'
+const WAIT = waitField('How long to wait for the answer.', 1, 10_000)
+const WORKFLOW: Target<Pick<typeof RUN, 'workflow'>, { readonly workflow: TroupeWorkflow }> = {
+  access: { ...READ, right: 'write' },
+  query: { workflow: RUN.workflow },
+  open: ({ troupe }, { query, header }) => ({
+    workflow: inTrace(troupe.workflow(query.workflow), header('traceparent')),
+  }),
+}
 
 export const RUN_ROUTES: Routes = {
-  'POST /api/runs': route({
-    summary: 'Starts a run. A running program must execute the workflow, because it checks the input.',
-    access: WRITE,
-    query: {
-      workflow: RUN.workflow,
-      id: optionalText('The id of the run. A repeat with the same id and input starts nothing. Default: a random id.'),
-      label: labelsField('A label of the run'),
-    },
+  'POST /api/runs': routeOf(START_RUN, WORKFLOW, {
+    note: `A repeat with the same id and input starts nothing. ${NEEDS_PROGRAM}`,
     body: members<'POST /api/runs'>('input', 'signal'),
-    isAction: true,
-    answer: async (
-      { troupe },
-      { query: { workflow: name, id, label: labels }, body: { input, signal }, options, header },
-    ) => {
-      const workflow = inTrace(troupe.workflow(name), header('traceparent'))
-      if (signal === undefined)
-        return { id: (await workflow.start(given(input), { ...options, labels, ...defined({ id }) })).id }
+    answer: async ({ perform, subject: { workflow }, query: { id, label }, body: { input, signal }, options }) => {
+      if (signal === undefined) return { id: (await perform({ value: given(input) })).id }
       if (id === undefined) throw invalidArgument('a start with `signal` needs the query parameter `id`')
-      if (Object.keys(labels).length > 0)
+      if (Object.keys(label).length > 0)
         throw invalidArgument('a start with `signal` takes no `label`: send the signal after the start')
       refuseUnknownOptions('`signal`', signal, new Set(SIGNAL_MEMBERS))
-      await workflow.startAndSignal(id, given(input), ...signalArguments(signal, options))
+      const { name, value, ...more } = signal
+      await workflow.startAndSignal(id, given(input), name, given(value), { ...options, ...more })
       return { id }
     },
   }),
   'GET /api/run': route({
-    summary: 'Describes a run, with its result if it has completed.',
+    summary: 'Describe a run, with its result if it has completed.',
     access: READ,
     query: {
       ...RUN,
-      wait: integer('How many milliseconds to wait for the end of the run. `state` tells if it came.', 0, 25_000, 0),
+      wait: waitField('How long to wait for the end of the run. `state` tells if it came.', 0, 0),
       payloads: PAYLOADS,
     },
     answer: async (services, { query, options, lasting }) => {
@@ -75,7 +81,7 @@ export const RUN_ROUTES: Routes = {
     },
   }),
   'GET /api/run/history': route({
-    summary: 'Lists the events of a run: its start, the attempts of its steps, its signals and its end.',
+    summary: 'List the events of a run: its start, the attempts of its steps, its signals and its end.',
     access: READ,
     query: {
       ...RUN,
@@ -96,92 +102,55 @@ export const RUN_ROUTES: Routes = {
       return { items: page.items, total: events.length }
     },
   }),
-  'GET /api/run/stream': route({
-    summary: 'Streams the values that the steps of a run write. The last event is `end`, with the `state` of the run.',
-    access: READ,
-    query: {
-      ...RUN,
-      from: integer(
-        'The first offset, unless the request has the header `Last-Event-ID`.',
-        0,
-        Number.MAX_SAFE_INTEGER,
-        0,
-      ),
-    },
-    answer: async (services, { query, header, options, lasting }) => {
+  'GET /api/run/stream': routeOf(STREAM_RUN, onRun('read'), {
+    note: 'The header `Last-Event-ID` replaces `from`. The last event is `end`, with the `state` of the run.',
+    answer: async ({ perform, subject: { run }, query, header, options, lasting }) => {
       const from = offsetAfter(header('last-event-id')) ?? query.from
-      const run = runOf(services, query)
       await existingRun(query.workflow, run, options)
-      return streamEvents(run, from, lasting)
+      return streamEvents(run, perform({ from, signal: lasting }), lasting)
     },
   }),
-  'POST /api/run/update': requestRoute('update', 'Sends an update to a run, and waits for its answer.'),
-  'POST /api/run/query': requestRoute('query', 'Asks the code of a run for its present state, and changes nothing.'),
-  'POST /api/run/signal': route({
-    summary: 'Sends a signal, which the run keeps until it asks for it. A running program must execute the workflow.',
-    access: WRITE,
-    query: RUN,
+  'POST /api/run/update': routeOf(UPDATE_RUN, onRun('write'), {
+    note: NEEDS_PROGRAM,
+    query: { wait: WAIT },
+    body: members<'POST /api/run/update'>('name', 'input', 'deduplicate'),
+    answer: ({ perform, query, body: { input, ...more } }) =>
+      perform({ ...more, value: given(input), timeout: query.wait }).then(replyAnswer),
+  }),
+  'POST /api/run/query': routeOf(QUERY_RUN, onRun('read'), {
+    note: NEEDS_PROGRAM,
+    query: { wait: WAIT },
+    body: members<'POST /api/run/query'>('name', 'input'),
+    answer: ({ perform, query, body: { input, ...more } }) =>
+      perform({ ...more, value: given(input), timeout: query.wait }).then(replyAnswer),
+  }),
+  'POST /api/run/signal': routeOf(SIGNAL_RUN, onRun('write'), {
+    note: `The run keeps it until it asks for it. ${NEEDS_PROGRAM}`,
     body: members<'POST /api/run/signal'>(...SIGNAL_MEMBERS),
-    isAction: true,
-    answer: async (services, { query, body, options }) => {
-      await runOf(services, query).signal(...signalArguments(body, options))
+    answer: async ({ perform, body }) => {
+      await perform({ ...body, value: given(body.value) })
       return { changed: 1 }
     },
   }),
-  'POST /api/run/cancel': orderRoute(
-    'cancel',
-    'Tells a run to stop and undo its steps. `changed` is 0 if that is too late.',
-  ),
-  'POST /api/run/kill': orderRoute(
-    'kill',
-    'Ends a run and its children at once. `changed` is 0 if it has ended otherwise.',
-  ),
-  'POST /api/run/resume': orderRoute('resume', 'Lets a paused or stuck run try again. `changed` is 0 in other states.'),
-  'POST /api/run/fork': route({
-    summary: 'Starts a new run with the history of this one up to a step.',
-    access: ADMIN,
-    query: {
-      ...RUN,
-      from: text('The name of the first step that the new run executes again.'),
-      count: optionalInteger('Which use of this name it is. Default: 1.', 1),
-      newId: optionalText('The id of the new run. Default: a random id.'),
-      label: labelsField('A label that the new run has beside those of its origin'),
-    },
-    isAction: true,
-    answer: async (services, { query, options }) => {
-      const { from, count, newId: id, label: labels } = query
-      return { id: (await runOf(services, query).fork({ ...options, from, labels, ...defined({ count, id }) })).id }
-    },
+  'POST /api/run/cancel': routeOf(CANCEL_RUN, onRun('admin'), {
+    note: '`changed` is 0 if that is too late.',
+    answer: changedOne,
+  }),
+  'POST /api/run/kill': routeOf(KILL_RUN, onRun('admin'), {
+    note: '`changed` is 0 if it has ended otherwise.',
+    answer: changedOne,
+  }),
+  'POST /api/run/resume': routeOf(RESUME_RUN, onRun('admin'), {
+    note: '`changed` is 0 in other states.',
+    answer: changedOne,
+  }),
+  'POST /api/run/fork': routeOf(FORK_RUN, onRun('admin'), {
+    answer: async ({ perform }) => ({ id: (await perform()).id }),
   }),
 }
 
-function requestRoute(kind: 'update' | 'query', summary: string): Route<ReplyAnswer> {
-  const isUpdate = kind === 'update'
-  const known: (keyof UpdateBody)[] = isUpdate ? ['name', 'input', 'deduplicate'] : ['name', 'input']
-  return route({
-    summary: `${summary} A running program must execute the workflow.`,
-    access: isUpdate ? WRITE : READ,
-    query: { ...RUN, wait: waitField('How many milliseconds to wait for the answer.', 1, 10_000) },
-    body: members<'POST /api/run/update'>(...known),
-    ...(isUpdate && { isAction: true }),
-    answer: async (services, { query, body: { name, input, ...more }, options }) => {
-      if (typeof name !== 'string') throw badArgument('name', `the name of the ${kind}`, name)
-      const call = { ...options, ...more, timeout: query.wait }
-      return replyAnswer(await askRun(runOf(services, query), { kind, name, input: given(input) }, call))
-    },
-  })
-}
-
-function orderRoute(order: 'cancel' | 'kill' | 'resume', summary: string): Route<Changed> {
-  return route({
-    summary,
-    access: ADMIN,
-    query: RUN,
-    isAction: true,
-    answer: async (services, { query, options }) => ({
-      changed: (await runOf(services, query)[order](options)) ? 1 : 0,
-    }),
-  })
+function onRun(right: Right): Target<typeof RUN, { readonly run: RunHandle }> {
+  return { access: { ...READ, right }, query: RUN, open: (services, { query }) => ({ run: runOf(services, query) }) }
 }
 
 function runOf({ troupe }: Services, { workflow, id }: ValuesOf<typeof RUN>): RunHandle {
@@ -195,11 +164,4 @@ function inTrace(workflow: TroupeWorkflow, traceparent: string | undefined): Tro
 
 function given(json: JsonValue | undefined): unknown {
   return json === undefined ? undefined : fromJson(json)
-}
-
-function signalArguments(
-  { name, value, deduplicate }: SignalBody,
-  options: RunSignalOptions,
-): [name: string, value: unknown, options: RunSignalOptions] {
-  return [name, given(value), { ...options, ...defined({ deduplicate }) }]
 }

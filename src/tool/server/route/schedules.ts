@@ -2,23 +2,33 @@
 
 import { nextFiringsOf } from '../../../api/message/schedule/next-firings.ts'
 import type { ScheduleState, ScheduleTime } from '../../../api/message/schedule/schedule.ts'
-import { defined } from '../../../base/argument.ts'
+import { notFound, PAYLOADS } from '../../operation/dataset.ts'
+import {
+  BACKFILL_SCHEDULE,
+  PAUSE_SCHEDULE,
+  REMOVE_SCHEDULE,
+  RESUME_SCHEDULE,
+  SCHEDULE_NAME,
+  type ScheduleChange,
+  type ScheduleName,
+  SET_SCHEDULE,
+  TRIGGER_SCHEDULE,
+} from '../../operation/schedules.ts'
 import type { Changed } from '../schema/answer/basic.ts'
 import type { ScheduleItem } from '../schema/answer/schedules.ts'
-import { optionalInteger, required, text } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
-import { notFound, PAYLOADS, QUEUE, queueNamed } from '../service/dataset.ts'
 import { listFields, pageOf } from './list.ts'
+import { routeOf } from './operation-route.ts'
 import { members, type Route, type Routes, route } from './route.ts'
 import { sentValue } from './sent.ts'
+import { onTroupe } from './targets.ts'
 
 const SHOWN_TIMES = 5
-const ID = text('The id of the schedule.')
-const ADMIN = { right: 'admin', kind: 'queue', name: 'queue' } as const
+const ADMIN = onTroupe('admin', 'queue')
 
 export const SCHEDULE_ROUTES: Routes = {
   'GET /api/schedules': route({
-    summary: 'Lists schedules with their next times.',
+    summary: 'List schedules with their next times.',
     access: { right: 'read', kind: 'queue' },
     query: listFields('queue', 'id', 'missedCount'),
     answer: async ({ troupe }, { query, options, may }) => {
@@ -30,9 +40,9 @@ export const SCHEDULE_ROUTES: Routes = {
     },
   }),
   'GET /api/schedule': route({
-    summary: 'Describes a schedule with its next times.',
-    access: { ...ADMIN, right: 'read' },
-    query: { queue: QUEUE, id: ID, payloads: PAYLOADS },
+    summary: 'Describe a schedule with its next times.',
+    access: { ...ADMIN.access, right: 'read' },
+    query: { ...SCHEDULE_NAME, payloads: PAYLOADS },
     answer: async ({ troupe }, { query, options }) => {
       const found = (await troupe.schedules.list(options)).find(
         ({ queue, id }) => queue === query.queue && id === query.id,
@@ -41,68 +51,43 @@ export const SCHEDULE_ROUTES: Routes = {
       return { ...scheduleItem(found), ...(query.payloads && { value: toJson(found.value) }) }
     },
   }),
-  'PUT /api/schedule': route({
-    summary: 'Creates or replaces a schedule. A program can repeat this at each start.',
-    access: ADMIN,
-    query: { queue: QUEUE, id: ID },
+  'PUT /api/schedule': routeOf(SET_SCHEDULE, ADMIN, {
+    note: 'This creates or replaces a schedule. A program can repeat it at each start.',
     body: members<'PUT /api/schedule'>('time', 'value', 'headers', 'missed', 'overlap', 'until'),
-    isAction: true,
-    answer: async ({ troupe }, { query: { queue, id }, body: { time, ...body }, options }) => {
-      await troupe.schedule(queueNamed(queue), id, time as ScheduleTime, {
-        ...body,
-        value: sentValue(body),
-        ...options,
-      })
+    answer: async ({ perform, body }) => {
+      await perform({ ...body, time: body.time as ScheduleTime, value: sentValue(body) })
       return { changed: 1 }
     },
   }),
-  'POST /api/schedule/trigger': route({
-    summary: 'Sends the message of a schedule now. Its times stay as they are.',
-    access: ADMIN,
-    query: { queue: QUEUE, id: ID },
-    isAction: true,
-    answer: async ({ troupe }, { query, options }) => {
-      const sent = await troupe.schedules.trigger({ name: query.queue }, query.id, options)
+  'POST /api/schedule/trigger': routeOf(TRIGGER_SCHEDULE, ADMIN, {
+    note: 'Its times stay as they are.',
+    answer: async ({ perform, query }) => {
+      const sent = await perform()
       if (sent === undefined) throw notFound(noSchedule(query))
       return { id: sent.id, isDuplicate: sent.isDuplicate }
     },
   }),
-  'POST /api/schedule/backfill': route({
-    summary: 'Sends a message for each due time of a schedule in a range of the past, at most 1,000.',
-    access: ADMIN,
-    query: {
-      queue: QUEUE,
-      id: ID,
-      from: required(optionalInteger('The earliest due time.', 0)),
-      until: optionalInteger('The latest due time. Default: now.', 0),
-    },
-    isAction: true,
-    answer: async ({ troupe }, { query, options }) => {
-      const range = { from: query.from, ...defined({ until: query.until }) }
-      const times = await troupe.schedules.backfill({ name: query.queue }, query.id, range, options)
+  'POST /api/schedule/backfill': routeOf(BACKFILL_SCHEDULE, ADMIN, {
+    note: 'The range can have at most 1,000 times.',
+    answer: async ({ perform, query }) => {
+      const times = await perform()
       if (times === undefined) throw notFound(noSchedule(query))
       return { changed: times.length, times }
     },
   }),
-  'POST /api/schedule/pause': changeRoute('pause', 'Pauses a schedule.'),
-  'POST /api/schedule/resume': changeRoute('resume', 'Resumes a paused schedule.'),
-  'POST /api/schedule/delete': changeRoute('remove', 'Deletes a schedule.'),
+  'POST /api/schedule/pause': changeRoute(PAUSE_SCHEDULE),
+  'POST /api/schedule/resume': changeRoute(RESUME_SCHEDULE),
+  'POST /api/schedule/delete': changeRoute(REMOVE_SCHEDULE),
 }
 
-function changeRoute(change: 'pause' | 'resume' | 'remove', summary: string): Route<Changed> {
-  return route({
-    summary,
-    access: ADMIN,
-    query: { queue: QUEUE, id: ID },
-    isAction: true,
-    answer: async ({ troupe }, { query, options }) =>
-      (await troupe.schedules[change]({ name: query.queue }, query.id, options))
-        ? { changed: 1 }
-        : { changed: 0, warning: noSchedule(query) },
+function changeRoute(change: ScheduleChange): Route<Changed> {
+  return routeOf(change, ADMIN, {
+    answer: async ({ perform, query }) =>
+      (await perform()) ? { changed: 1 } : { changed: 0, warning: noSchedule(query) },
   })
 }
 
-function noSchedule({ queue, id }: { readonly queue: string; readonly id: string }): string {
+function noSchedule({ queue, id }: ScheduleName): string {
   return `there is no schedule '${id}' for queue '${queue}': GET /api/schedules lists them`
 }
 

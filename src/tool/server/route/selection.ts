@@ -3,13 +3,13 @@
 import { type DeadLetterOptions, type DeadLetterProgress, mentions } from '../../../api/message/queue/dead-letters.ts'
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
-import { checkChoice, defined } from '../../../base/argument.ts'
+import { defined } from '../../../base/argument.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type { CallOptions, DeathReason } from '../../../contract/contract.ts'
-import { DEATHS } from '../../../native/format/command/queue.ts'
+import { type Field, type FieldsOf, integer, optionalText } from '../../operation/field.ts'
+import { DEAD_LETTERS } from '../../operation/queues.ts'
 import type { ChangedSome, SelectionAnswer } from '../schema/answer/queues.ts'
-import { type Field, integer, optionalText } from '../schema/field.ts'
 import type { Services } from '../service/services.ts'
 import { causeOf } from './cause.ts'
 import { messagesOf, SHOWN, Shown, shownUntil, totalOf, type What } from './shown.ts'
@@ -41,25 +41,13 @@ export type Limited = Portion & { readonly limit: number }
 export const LIMIT: Field<number> = integer('The most messages to change.', 0, 1e14, 1e14)
 
 /** The parameters of an action on dead letters. */
-export const SELECTION_FIELDS: { readonly [Name in keyof Portion]: Field<Portion[Name]> } = {
-  reason: deathField('Only dead letters that died for this reason.'),
+export const SELECTION_FIELDS: FieldsOf<Portion> = {
+  reason: DEAD_LETTERS.reason,
   filter: optionalText('Only dead letters whose key contains this text.'),
-  error: optionalText('Only dead letters whose last error contains this text.'),
+  error: DEAD_LETTERS.error,
   cause: optionalText('Only messages with this `cause` of `GET /api/causes`.'),
   after: optionalText('Continue behind this message: `next` of the previous answer.'),
   shown: SHOWN,
-}
-
-function deathField(help: string): Field<DeathReason | undefined> {
-  return {
-    help,
-    schema: { type: 'string', enum: DEATHS },
-    isRequired: false,
-    read: (given, name) => {
-      if (given !== undefined) checkChoice(name, given, DEATHS)
-      return given as DeathReason | undefined
-    },
-  }
 }
 
 export function isSelected(message: InspectedQueueMessage, selection: Selection): boolean {

@@ -2,17 +2,22 @@
 
 import { checkDueInTime, outgoingMessage, outgoingRecord } from '../../../api/message/outgoing.ts'
 import { sendAll, type Words } from '../../../api/message/send-all.ts'
+import type { TroupeTopic } from '../../../api/message/topic.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
 import type { Published, Sent } from '../../../contract/contract.ts'
+import { offsetOf, QUEUE, queueNamed, TOPIC } from '../../operation/dataset.ts'
+import { SEND_MESSAGE } from '../../operation/queues.ts'
+import { PUBLISH_RECORD } from '../../operation/topics.ts'
 import type { PublishedAnswer } from '../schema/answer/topics.ts'
 import type { SentAnswer } from '../schema/answer/work.ts'
 import type { MessageBody } from '../schema/body.ts'
-import { offsetOf, QUEUE, queueNamed, TOPIC } from '../service/dataset.ts'
 import { MESSAGE_OPTIONS, RECORD_OPTIONS } from '../service/transaction-plan.ts'
 import { readEach } from './batch.ts'
+import { routeOf, type Target } from './operation-route.ts'
 import { type BodyReader, members, type Routes, route } from './route.ts'
 import { sentOptions, sentValue } from './sent.ts'
+import { onQueue, onTopic } from './targets.ts'
 
 const TO_QUEUE = { right: 'write', kind: 'queue', name: 'queue' } as const
 const TO_TOPIC = { right: 'write', kind: 'topic', name: 'topic' } as const
@@ -30,22 +35,22 @@ interface Checked<Answer> {
   readonly send: () => Promise<Answer>
 }
 
+const PUBLISHER: Target<{ readonly topic: typeof TOPIC }, Pick<TroupeTopic<unknown>, 'publish'>> = {
+  ...onTopic('write'),
+  open: ({ publisher }, { query }) => ({
+    publish: (value, options = {}) => publisher.publish(query.topic, value, options),
+  }),
+}
+
 export const SEND_ROUTES: Routes = {
-  'POST /api/messages': route({
-    summary: 'Sends a message.',
-    access: TO_QUEUE,
-    query: { queue: QUEUE },
+  'POST /api/messages': routeOf(SEND_MESSAGE, onQueue('write'), {
     body: readMessage,
-    isAction: true,
-    answer: ({ troupe }, { query, body, header, options }) =>
-      troupe
-        .queue(queueNamed(query.queue))
-        .send(sentValue(body), { ...sentOptions(body, header), ...options })
-        .then(sentAnswer),
+    answer: ({ perform, body, header }) =>
+      perform({ ...sentOptions(body, header), value: sentValue(body) }).then(sentAnswer),
   }),
   'POST /api/messages/send': route({
     summary:
-      'Checks many messages, and then sends them. If only some were sent, `details.sent` of the error names these.',
+      'Check many messages, and then send them. If only some were sent, `details.sent` of the error names these.',
     access: TO_QUEUE,
     query: { queue: QUEUE },
     body: members<'POST /api/messages/send'>('messages'),
@@ -64,18 +69,14 @@ export const SEND_ROUTES: Routes = {
       return { items: await sendChecked(checked, MESSAGES) }
     },
   }),
-  'POST /api/records': route({
-    summary: 'Publishes a record.',
-    access: TO_TOPIC,
-    query: { topic: TOPIC },
+  'POST /api/records': routeOf(PUBLISH_RECORD, PUBLISHER, {
     body: readRecord,
-    isAction: true,
-    answer: ({ publisher }, { query: { topic }, body, header, options }) =>
-      publisher.publish(topic, sentValue(body), { ...sentOptions(body, header), ...options }).then(publishedAnswer),
+    answer: ({ perform, body, header }) =>
+      perform({ ...sentOptions(body, header), value: sentValue(body) }).then(publishedAnswer),
   }),
   'POST /api/records/publish': route({
     summary:
-      'Checks many records, and then publishes them. If only some were published, `details.published` of the error names these.',
+      'Check many records, and then publish them. If only some were published, `details.published` of the error names these.',
     access: TO_TOPIC,
     query: { topic: TOPIC },
     body: (json) => readEach('records', members<'POST /api/records/publish'>('records')(json).records, readRecord),

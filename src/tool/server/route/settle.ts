@@ -7,12 +7,13 @@ import { isTroupeError } from '../../../base/error.ts'
 import { renamed } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
+import { QUEUE } from '../../operation/dataset.ts'
 import { failureOf } from '../http/failure.ts'
 import type { UnsettledItem } from '../schema/answer/work.ts'
 import type { SettleBody } from '../schema/body.ts'
-import { QUEUE } from '../service/dataset.ts'
 import { nodeOf, placeIn, type Settlement } from '../service/holdings.ts'
 import { meantMap } from '../service/map-handle.ts'
+import { COMMIT_MS } from '../service/peer-servers.ts'
 import type { Services } from '../service/services.ts'
 import { findDatasets, type MapFinder } from '../service/transaction.ts'
 import { needsOf, type Plan, readPlan } from '../service/transaction-plan.ts'
@@ -26,8 +27,6 @@ const RESULT_AND_CHANGES = ['result', 'retention', 'set', 'delete', 'send', 'pub
 const ERROR_MEMBERS: ReadonlySet<string> = new Set(['name', 'message', 'code', 'stack'])
 /** A settlement may have to travel to another server, in a message of at most 1 MiB. */
 const SETTLEMENT_LIMIT_BYTES = 1_000_000
-/** How much longer another server may need for a commit than for an answer from its memory. */
-const COMMIT_MS: Millis = 6_000
 
 const CODEC = new ValueCodec()
 
@@ -50,8 +49,7 @@ type SettleCall = Call<{ readonly queue: string }, unknown>
 
 export const SETTLE_ROUTES: Routes = {
   'POST /api/settle': route({
-    summary:
-      'Settles a received message, or keeps it for longer. Any node accepts this. Changes need the right `write`.',
+    summary: 'Settle a received message, or keep it for longer. Any node accepts this. Changes need the right `write`.',
     access: CONSUME,
     query: { queue: QUEUE },
     body: readSettlement,
@@ -63,7 +61,7 @@ export const SETTLE_ROUTES: Routes = {
     },
   }),
   'POST /api/messages/settle': route({
-    summary: 'Settles many messages, or keeps them for longer. The answer lists the settlements that have failed.',
+    summary: 'Settle many messages, or keep them for longer. The answer lists the settlements that have failed.',
     access: CONSUME,
     query: { queue: QUEUE },
     body: (json) =>

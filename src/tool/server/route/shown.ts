@@ -9,7 +9,7 @@ import type { PeekOptions, TroupeQueue } from '../../../api/message/queue/troupe
 import { badArgument } from '../../../base/argument.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { type Field, optionalText } from '../schema/field.ts'
+import { type Field, optionalText } from '../../operation/field.ts'
 import { idOf, lastOf, partsOf, peekListed, shardsOf } from '../service/messages.ts'
 
 /** The states in the order in which messages pass through them, so that a scan meets a message that moves on. */

@@ -3,10 +3,10 @@
 import { defined } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { notFound, QUEUE } from '../../operation/dataset.ts'
+import { type Field, flag, text } from '../../operation/field.ts'
 import type { ChangedSome } from '../schema/answer/queues.ts'
 import type { TaskItem } from '../schema/answer/tasks.ts'
-import { type Field, flag, text } from '../schema/field.ts'
-import { notFound, QUEUE } from '../service/dataset.ts'
 import type { Services } from '../service/services.ts'
 import { type Call, type Routes, route } from './route.ts'
 import { LIMIT } from './selection.ts'
@@ -17,27 +17,21 @@ export const BACKGROUND: Field<boolean> = flag(
 
 export const TASK_ROUTES: Routes = {
   'GET /api/tasks': route({
-    summary: 'Lists the long actions on a queue with their progress.',
+    summary: 'List the long actions on a queue with their progress.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
     query: { queue: QUEUE },
-    answer: async (services, { query: { queue }, options }) => {
-      const { nodes, namespace } = services
-      const { answers, silent } = await nodes.ask('tasks', { namespace, queue }, await nodesOf(services, options))
+    answer: async ({ nodes, namespace, nodeNames }, { query: { queue }, options }) => {
+      const { answers, silent } = await nodes.ask('tasks', { namespace, queue }, await nodeNames(options))
       return { items: [...answers.values()].flat().sort((one, other) => other.startedAt - one.startedAt), silent }
     },
   }),
   'POST /api/task/stop': route({
-    summary: 'Stops a long action. Its changes so far stay.',
+    summary: 'Stop a long action. Its changes so far stay.',
     access: { right: 'admin', kind: 'queue', name: 'queue' },
     query: { queue: QUEUE, id: text('The id of the task.') },
     isAction: true,
-    answer: async (services, { query: { queue, id }, options }) => {
-      const { nodes, namespace } = services
-      const { answers, silent } = await nodes.ask(
-        'stopTask',
-        { namespace, queue, id },
-        await nodesOf(services, options),
-      )
+    answer: async ({ nodes, namespace, nodeNames }, { query: { queue, id }, options }) => {
+      const { answers, silent } = await nodes.ask('stopTask', { namespace, queue, id }, await nodeNames(options))
       if ([...answers.values()].includes(true)) return { changed: 1 }
       if (silent.length === 0) throw notFound(`no task '${id}' runs on queue '${queue}': it may have ended`)
       throw new TroupeError('UNREACHABLE', `task '${id}' was not found, and ${silent.join(', ')} did not answer`)
@@ -68,9 +62,4 @@ export function inPortions(
     portion: ({ changed, next = after }, signal) =>
       change({ after: next, limit: limit - changed }, { ...options, signal }),
   })
-}
-
-async function nodesOf({ troupe, engine }: Services, options: CallOptions): Promise<readonly string[]> {
-  if (engine?.lacks.includes('nodes') === true) return []
-  return (await troupe.cluster.status(options)).members.map(({ node }) => node)
 }

@@ -4,20 +4,23 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { defined } from '../../../base/argument.ts'
 import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../../contract/contract.ts'
 import { recordsBehind } from '../../../contract/convention/topic.ts'
+import { definitionOf, existingTopic, PAYLOADS, TOPIC } from '../../operation/dataset.ts'
+import { integer } from '../../operation/field.ts'
+import { DELETE_GROUP, DELETE_TOPIC } from '../../operation/topics.ts'
 import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../schema/answer/topics.ts'
-import { flag, integer, text } from '../schema/field.ts'
 import { VALUE_LIMIT, valueItem } from '../schema/message.ts'
-import { definitionOf, existingTopic, PAYLOADS, TOPIC } from '../service/dataset.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
+import { routeOf } from './operation-route.ts'
 import { FROM, resumed } from './resumed.ts'
 import { type Call, type Routes, route } from './route.ts'
+import { onTopic } from './targets.ts'
 
 /** How many records a request has in memory at the same time. Each record may have a megabyte. */
 const MOST_AT_ONCE = 32
 
 export const TOPIC_ROUTES: Routes = {
   'GET /api/topics': route({
-    summary: 'Lists topics with the size of their records and the lag of their groups.',
+    summary: 'List topics with the size of their records and the lag of their groups.',
     access: { right: 'read', kind: 'topic' },
     query: listFields('topic', 'partitions', 'records', 'bytes', 'groups', 'lagRecords', 'lagMs'),
     answer: async ({ troupe }, { query, options, may }) => {
@@ -27,7 +30,7 @@ export const TOPIC_ROUTES: Routes = {
     },
   }),
   'GET /api/topic': route({
-    summary: 'Describes the partitions and consumer groups of a topic.',
+    summary: 'Describe the partitions and consumer groups of a topic.',
     access: { right: 'read', kind: 'topic', name: 'topic' },
     query: { topic: TOPIC },
     answer: async ({ troupe }, { query: { topic: name }, options }) => {
@@ -36,34 +39,20 @@ export const TOPIC_ROUTES: Routes = {
       return { topic: name, partitions: partitions.map(partitionItem), groups: groups.map(groupItem) }
     },
   }),
-  'POST /api/topic/delete': route({
-    summary: 'Deletes a topic with its records. Its groups must have no members.',
-    access: { right: 'admin', kind: 'topic', name: 'topic' },
-    query: { topic: TOPIC },
-    isAction: true,
-    answer: async ({ troupe, publisher }, { query: { topic }, options }) => {
-      await (await existingTopic(troupe, topic, options)).delete(options)
-      publisher.forget(topic)
+  'POST /api/topic/delete': routeOf(DELETE_TOPIC, onTopic('admin'), {
+    note: 'Its groups must have no members.',
+    answer: async ({ perform, query }, { publisher }) => {
+      await perform()
+      publisher.forget(query.topic)
       return { changed: 1 }
     },
   }),
-  'POST /api/group/delete': route({
-    summary: 'Deletes a consumer group with its offsets.',
-    access: { right: 'admin', kind: 'topic', name: 'topic' },
-    query: {
-      topic: TOPIC,
-      group: text('The name of the group.'),
-      force: flag('Whether to delete the group even if it has members, whose subscriptions then end.'),
-    },
-    isAction: true,
-    answer: async ({ troupe }, { query: { topic, group, force }, options }) => {
-      const found = await existingTopic(troupe, topic, options)
-      if (await found.deleteGroup(group, { ...options, force })) return { changed: 1 }
-      return { changed: 0, warning: `topic '${topic}' has no group '${group}'` }
-    },
+  'POST /api/group/delete': routeOf(DELETE_GROUP, onTopic('admin'), {
+    answer: async ({ perform, query: { topic, group } }) =>
+      (await perform()) ? { changed: 1 } : { changed: 0, warning: `topic '${topic}' has no group '${group}'` },
   }),
   'GET /api/records/watch': route({
-    summary: 'Streams the records of all partitions. An event `reset` tells when the client lacks earlier records.',
+    summary: 'Stream the records of all partitions. An event `reset` tells when the client lacks earlier records.',
     access: { right: 'read', kind: 'topic', name: 'topic' },
     query: { topic: TOPIC, from: FROM, payloads: PAYLOADS },
     answer: async ({ troupe, ports }, call) => {
@@ -75,7 +64,7 @@ export const TOPIC_ROUTES: Routes = {
     },
   }),
   'GET /api/records': route({
-    summary: 'Reads records of a partition.',
+    summary: 'Read records of a partition.',
     access: { right: 'read', kind: 'topic', name: 'topic' },
     query: {
       topic: TOPIC,

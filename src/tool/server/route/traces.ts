@@ -1,30 +1,29 @@
 import { badArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { readOtlpTraces } from '../../../telemetry/trace/otlp-reader.ts'
-import { flag, integer, optionalText, text } from '../schema/field.ts'
+import { LIST_TRACES } from '../../operation/cluster.ts'
+import { integer, text, textOrEmpty } from '../../operation/field.ts'
 import { parseAnyJson } from '../schema/json-value.ts'
+import type { Services } from '../service/services.ts'
+import { routeOf } from './operation-route.ts'
 import { type Routes, route } from './route.ts'
 
 const READ = { right: 'read', kind: 'cluster' } as const
+const TRACES = { access: READ, query: {}, open: ({ traces }: Services) => traces }
 const TRACE_ID = /^[0-9a-f]{32}$/
 
 export const TRACE_ROUTES: Routes = {
-  'GET /api/traces': route({
-    summary: 'Lists the traces of the last minutes, the newest first.',
-    access: READ,
+  'GET /api/traces': routeOf(LIST_TRACES, TRACES, {
     query: {
-      filter: optionalText(
+      filter: textOrEmpty(
         'Words that a trace must have: parts of names or errors, the id, or `attribute=value` such as `messaging.message.id=…`.',
       ),
-      failed: flag('Only traces with a failure.'),
-      minDuration: integer('Only traces of at least this many milliseconds.', 0, 86_400_000, 0),
       limit: integer('The most traces to return.', 0, 1_000, 100),
     },
-    answer: ({ traces }, { query: { filter = '', failed, minDuration, limit }, options }) =>
-      traces.list({ text: filter, failed, minDurationMs: minDuration, limit }, options),
+    answer: ({ perform, query: { filter, limit } }) => perform({ text: filter, limit }),
   }),
   'GET /api/trace': route({
-    summary: 'Shows all spans of a trace.',
+    summary: 'Show all spans of a trace.',
     access: READ,
     query: { id: text('The id of the trace: 32 hexadecimal digits.') },
     answer: async ({ traces }, { query, options }) => {
@@ -39,7 +38,7 @@ export const TRACE_ROUTES: Routes = {
     },
   }),
   'POST /v1/traces': route({
-    summary: 'Takes spans of the application by OTLP/HTTP with JSON, to show them among those of Troupe.',
+    summary: 'Take spans of the application by OTLP/HTTP with JSON, to show them among those of Troupe.',
     access: { right: 'write', kind: 'cluster' },
     query: {},
     // OTLP, OpenTelemetry's protocol, allows large numbers without quotes.

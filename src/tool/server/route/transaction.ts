@@ -8,7 +8,7 @@ import { tracedPlan } from './sent.ts'
 
 export const TRANSACTION_ROUTES: Routes = {
   'POST /api/transaction': route({
-    summary: 'Reads and changes any keys of strong maps at one moment, and sends messages: all happens, or nothing.',
+    summary: 'Read and change any keys of strong maps at one moment, and send messages: all happens, or nothing.',
     access: { right: 'write', kind: 'map', isInBody: true },
     query: {},
     body: readPlan,

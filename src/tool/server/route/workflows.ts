@@ -2,29 +2,26 @@
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { RunListOptions, RunSummary } from '../../../api/workflow/definition/handle.ts'
-import { RUN_STATES } from '../../../api/workflow/history/head.ts'
 import { badArgument, defined } from '../../../base/argument.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { PAYLOADS } from '../../operation/dataset.ts'
+import { integer, optionalText } from '../../operation/field.ts'
+import { LIST_RUNS, WATCH_RUNS } from '../../operation/workflows.ts'
 import type { RunItem } from '../schema/answer/workflows.ts'
-import { choices, integer, optionalInteger, optionalText } from '../schema/field.ts'
 import { runItem } from '../schema/run.ts'
-import { PAYLOADS } from '../service/dataset.ts'
-import { labelsField } from '../workflow/labels.ts'
 import { isListed, listFields, pageOf } from './list.ts'
+import { routeOf } from './operation-route.ts'
 import { type Routes, route } from './route.ts'
+import { onTroupe } from './targets.ts'
 
-const READ = { right: 'read', kind: 'workflow', name: 'workflow' } as const
-const FILTER = {
-  workflow: optionalText('Only the runs of this workflow. Default: of all that the token may read.'),
-  state: choices('Only the runs in this state. It can be repeated.', RUN_STATES),
-}
 const CURSOR = /^(\d{1,15}),([^,]+),(.+)$/s
 
 type MayRead = (workflow: string) => boolean
 
 export const WORKFLOW_ROUTES: Routes = {
   'GET /api/workflows': route({
-    summary: 'Lists the workflows that have runs, and counts these by state.',
+    summary: 'List the workflows that have runs, and count these by state.',
     access: { right: 'read', kind: 'workflow' },
     query: {
       ...listFields('workflow', 'programs'),
@@ -39,34 +36,29 @@ export const WORKFLOW_ROUTES: Routes = {
       return { items: (await Promise.all(counted)).flat().map((item) => ({ ...item, countLimit })), total }
     },
   }),
-  'GET /api/runs': route({
-    summary: 'Lists runs, the newest first.',
-    access: READ,
+  'GET /api/runs': routeOf(LIST_RUNS, onTroupe('read', 'workflow'), {
     query: {
-      ...FILTER,
-      label: labelsField('Only the runs with this label'),
-      from: optionalInteger('Only the runs that were started at this time or later.', 0),
-      until: optionalInteger('Only the runs that were started before this time.', 0),
       after: optionalText('Only the runs after this one: `next` of the previous page.'),
       limit: integer('The most runs to return.', 1, 1_000, 100),
       payloads: PAYLOADS,
     },
-    answer: async ({ troupe }, { query: { after, label: labels, limit, payloads, ...filter }, options, may }) => {
-      const wanted = { ...options, ...defined({ ...filter, after: positionOf(after) }), labels, limit: limit + 1 }
-      const found = await readableRuns(troupe, wanted, (workflow) => may('read', 'workflow', workflow))
+    answer: async ({ perform, query: { workflow, after, limit, payloads }, options, may }, { troupe }) => {
+      const page = defined({ after: positionOf(after), limit: limit + 1 })
+      const mayRead: MayRead = (name) => may('read', 'workflow', name)
+      // Only a grant for all workflows fits the empty name.
+      const found =
+        workflow !== undefined || mayRead('')
+          ? await collect(perform(page))
+          : await readableRuns(troupe, (name) => perform({ ...page, workflow: name }), mayRead, options)
       const items = found.slice(0, limit).map((run) => runItem(run, payloads))
       const last = found.length > limit ? items.at(-1) : undefined
       return { items, ...(last && { next: `${last.startedAt},${last.workflow},${last.id}` }) }
     },
   }),
-  'GET /api/runs/watch': route({
-    summary: 'Streams a run whenever its state or its error changes, from now on.',
-    access: READ,
-    query: { ...FILTER, payloads: PAYLOADS },
-    answer: ({ troupe }, { query: { payloads, ...filter }, lasting, may }) => {
-      const runs = troupe.workflows.watch({ ...defined(filter), signal: lasting })
-      return changes(runs, payloads, (workflow) => may('read', 'workflow', workflow))
-    },
+  'GET /api/runs/watch': routeOf(WATCH_RUNS, onTroupe('read', 'workflow'), {
+    query: { payloads: PAYLOADS },
+    answer: ({ perform, query, lasting, may }) =>
+      changes(perform({ signal: lasting }), query.payloads, (workflow) => may('read', 'workflow', workflow)),
   }),
 }
 
@@ -80,14 +72,13 @@ function positionOf(after: string | undefined): RunListOptions['after'] {
 /** A token for some workflows gets a list of each, so that the runs of the others cost it nothing. */
 async function readableRuns(
   { workflows }: Troupe,
-  wanted: RunListOptions,
+  list: (workflow: string) => AsyncIterable<RunSummary>,
   mayRead: MayRead,
+  options: CallOptions,
 ): Promise<readonly RunSummary[]> {
-  // Only a grant for all workflows fits the empty name.
-  if (wanted.workflow !== undefined || mayRead('')) return collect(workflows.list(wanted))
-  const all = await workflows.summary({ ...defined({ signal: wanted.signal, timeout: wanted.timeout }), limit: 0 })
+  const all = await workflows.summary({ ...options, limit: 0 })
   const names = all.map(({ workflow }) => workflow).filter(mayRead)
-  const lists = await Promise.all(names.map((workflow) => collect(workflows.list({ ...wanted, workflow }))))
+  const lists = await Promise.all(names.map((workflow) => collect(list(workflow))))
   return lists.flat().sort(newestFirst)
 }
 

@@ -66,6 +66,20 @@ export function toJson(value: unknown): JsonValue {
   return jsonOf(value, [], { seen: new Set(), left: MOST_REPEATED })
 }
 
+/** For a member that an answer leaves out if it has no value. */
+export function optionalJson(value: unknown): JsonValue | undefined {
+  return value === undefined ? undefined : toJson(value)
+}
+
+/** For an item of a stream. An error would bring its reader back to the same item for ever. */
+export function valueOrReason(value: unknown): { readonly value: JsonValue } | { readonly unreadable: string } {
+  try {
+    return { value: toJson(value) }
+  } catch (error) {
+    return { unreadable: messageOf(error) }
+  }
+}
+
 /** The objects of a value that were written so far, and how much of them may still be repeated. */
 interface Repeats {
   readonly seen: Set<object>

@@ -2,13 +2,13 @@
 
 import type { FailureRecord } from '../../../api/message/failure-record.ts'
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
-import { defined } from '../../../base/argument.ts'
+import { defined, LATEST_MS } from '../../../base/argument.ts'
 import { FLOW_HEADER, LARGE_HEADER, PARENT_HEADER } from '../../../base/binary/headers.ts'
 import type { MessageHolder } from '../../../contract/contract.ts'
+import { type Field, optionalInteger } from '../../operation/field.ts'
 import type { JsonValue } from './answer/basic.ts'
 import type { HolderItem, MessageAnswer, MessageItem } from './answer/queues.ts'
-import { type Field, optionalInteger } from './field.ts'
-import { toJson } from './json-value.ts'
+import { optionalJson, toJson } from './json-value.ts'
 import { cutValue } from './run.ts'
 
 export const VALUE_LIMIT: Field<number | undefined> = optionalInteger(
@@ -16,11 +16,9 @@ export const VALUE_LIMIT: Field<number | undefined> = optionalInteger(
   0,
 )
 
-/** A message with a later time than this one is a flow that waits for its children. */
-const LATEST_MS = 2 ** 43
-
 export function messageItem(message: InspectedQueueMessage, payloads: boolean, valueLimit?: number): MessageItem {
   const { id, key, state, attempts, sentAt, dueAt, priority, death, diedAt, lastError, holder, headers } = message
+  // A flow that waits for its children is due at a later time than any call accepts.
   const isFlow = FLOW_HEADER in headers || dueAt > LATEST_MS
   return {
     id,
@@ -39,10 +37,14 @@ export function messageItem(message: InspectedQueueMessage, payloads: boolean, v
 
 export function messageAnswer(message: InspectedQueueMessage, payloads: boolean): MessageAnswer {
   const { firstError, progress, result } = message
-  const json = (value: unknown): JsonValue | undefined => (value === undefined ? undefined : toJson(value))
   return {
     ...messageItem(message, payloads),
-    ...(payloads && defined({ firstError: json(firstError), progress: json(progress), result: json(result) })),
+    ...(payloads &&
+      defined({
+        firstError: optionalJson(firstError),
+        progress: optionalJson(progress),
+        result: optionalJson(result),
+      })),
   }
 }
 

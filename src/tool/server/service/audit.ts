@@ -6,9 +6,9 @@
 import { defineTopic, type TroupeTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { ignoreUnsupported } from '../../operation/dataset.ts'
 import type { Page } from '../schema/answer/basic.ts'
 import type { AuditItem } from '../schema/answer/cluster.ts'
-import { ignoreUnsupported } from './dataset.ts'
 
 const MOST_ACTIONS = 10_000
 const ACTIONS = defineTopic<AuditItem>('troupe/audit', {

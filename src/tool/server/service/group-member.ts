@@ -8,7 +8,7 @@ import type { TopicBatch, TopicRecord } from '../../../api/message/topic.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { DeliveredRecord } from '../schema/answer/topics.ts'
-import { toJson } from '../schema/json-value.ts'
+import { valueOrReason } from '../schema/json-value.ts'
 import type { Held, Holdings, Settlement } from './holdings.ts'
 
 /** The records of a batch travel between servers as JSON in pieces, because a message may have 1 MiB. */
@@ -154,14 +154,8 @@ export function memberAnswers(holdings: Holdings): MemberAnswers {
   }
 }
 
-/** A value that JSON cannot hold must not stop its reader for good. */
 function deliveredRecord({ partition, offset, key, time, headers, value }: TopicRecord<unknown>): DeliveredRecord {
-  const item = { partition, offset: Number(offset), key, time, headers }
-  try {
-    return { ...item, value: toJson(value) }
-  } catch (error) {
-    return { ...item, unreadable: (error as Error).message }
-  }
+  return { partition, offset: Number(offset), key, time, headers, ...valueOrReason(value) }
 }
 
 function ended(): TroupeError {

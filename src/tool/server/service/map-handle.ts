@@ -2,8 +2,7 @@
 
 import type { KnownMap, MapIdentity, MapKind } from '../../../api/data/map/catalogue.ts'
 import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
-import type { TroupeMap } from '../../../api/data/map/map.ts'
-import { handleOf, type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
+import { type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { invalidArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
@@ -12,7 +11,7 @@ import type { Services } from './services.ts'
 
 type MapServices = Pick<Services, 'troupe' | 'recentMaps'>
 
-interface MapCall {
+export interface MapCall {
   readonly query: { readonly map: string; readonly kind?: MapKind | undefined; readonly ttl?: unknown }
   readonly options: CallOptions
   /** Whether the request deletes all keys, and so needs the full name of a map with options. */
@@ -51,15 +50,6 @@ export async function meantMap(
       `'${name}' means '${map.name}', so the token needs --grant ${missing}:map:${map.name}`,
     )
   return rights.includes('write') ? withLifetime(troupe, map, options, needsTtl) : map
-}
-
-/** Returns the library's handle of the map that a request means; see `handleOf`. */
-export async function requestedMap(
-  services: MapServices,
-  call: MapCall,
-  ...rights: readonly Right[]
-): Promise<TroupeMap<unknown>> {
-  return handleOf(services.troupe, await meantMap(services, call, ...rights))
 }
 
 /** Reads a key. Tries the plain map first: if that has the key, the name means it, and no other shard is asked. */

@@ -11,9 +11,9 @@ import type { Millis } from '../../../base/time.ts'
 import type { Histograms, LatencyQuery } from '../../../telemetry/metric/latency.ts'
 import type { Points } from '../../../telemetry/metric/series.ts'
 import type { TraceFilter, TraceSummary } from '../../../telemetry/trace/summary.ts'
+import { ignoreUnsupported } from '../../operation/dataset.ts'
 import type { Gathered } from '../schema/answer/basic.ts'
 import type { TaskItem } from '../schema/answer/tasks.ts'
-import { ignoreUnsupported } from './dataset.ts'
 import type { MemberQuestions } from './group-member.ts'
 import type { Settlement } from './holdings.ts'
 import type { TaskPlace } from './tasks.ts'
@@ -64,6 +64,8 @@ type Asking = { readonly ask: (self: ActorSelf<Partial<LocalAnswers>>, name: key
 
 /** The name of the room, and of the group and the actors in it. */
 export const ROOM = 'troupe/http'
+/** How much longer another server may need for a commit than for an answer from its memory. */
+export const COMMIT_MS: Millis = 6_000
 /** How long a server waits for the others: a node that hangs must not delay the answer much. */
 const TIMEOUT_MS: Millis = 2_000
 

@@ -5,7 +5,7 @@ import type { PublishOptions, TopicDefinition } from '../../../api/message/topic
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import type { CallOptions, Published } from '../../../contract/contract.ts'
-import { topicNamed } from './dataset.ts'
+import { topicNamed } from '../../operation/dataset.ts'
 
 /** How long the server uses a topic's definition before it looks the definition up again. */
 const KEPT_MS: Millis = 5_000

@@ -4,7 +4,7 @@ import { retryOutages } from '../../../api/data/waiting.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Clock, TimePorts } from '../../../base/time.ts'
-import type { Messages } from '../../../contract/contract.ts'
+import type { CallOptions, Messages } from '../../../contract/contract.ts'
 import type { EngineProfile } from '../../../contract/convention/profile.ts'
 import type { Histograms, LatencyQuery } from '../../../telemetry/metric/latency.ts'
 import type { Points } from '../../../telemetry/metric/series.ts'
@@ -51,6 +51,8 @@ export interface Services {
   readonly audit: Audit
   readonly overview: Overview
   readonly traces: Traces
+  /** Lists the nodes of the cluster; none on another engine. */
+  readonly nodeNames: (options: CallOptions) => Promise<readonly string[]>
   /** Tells the health of this node. */
   health(): HealthAnswer
 }
@@ -113,6 +115,10 @@ export async function openServices(
   })
   nodes.join().catch(() => undefined)
   const overview = new Overview(troupe, clock, engine)
+  const nodeNames: Services['nodeNames'] = async (options) =>
+    engine?.lacks.includes('nodes') === true
+      ? []
+      : (await troupe.cluster.status(options)).members.map(({ node }) => node)
   const traces = new Traces(store, nodes, engine?.lacks.includes('nodes') === true ? undefined : troupe)
   const publisher = new RecordPublisher(troupe, clock)
   const known = new Map<string, Services>()
@@ -132,6 +138,7 @@ export async function openServices(
     audit: new Audit(engine?.lacks.includes('topics.records') === true ? undefined : troupe, note),
     overview,
     traces,
+    nodeNames,
     health,
     // Keep the services of each namespace: only signed tokens name namespaces, so these are few.
     within: (namespace) => {

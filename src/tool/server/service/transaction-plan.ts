@@ -2,6 +2,8 @@
 
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import { TRANSACTION_LIMIT } from '../../../base/limit.ts'
+import { SEND_MESSAGE } from '../../operation/queues.ts'
+import { PUBLISH_RECORD } from '../../operation/topics.ts'
 import type { Kind, Need, Right } from '../access/grant.ts'
 import type { MessageBody, RecordBody, TransactionBody } from '../schema/body.ts'
 
@@ -9,18 +11,8 @@ import type { MessageBody, RecordBody, TransactionBody } from '../schema/body.ts
 export type Plan = Required<TransactionBody>
 
 /** The members that a message may have beside its `value`. */
-export const MESSAGE_OPTIONS: readonly (keyof MessageBody)[] = [
-  'key',
-  'headers',
-  'delay',
-  'at',
-  'ttl',
-  'priority',
-  'deduplicate',
-  'maxAttempts',
-  'retry',
-]
-export const RECORD_OPTIONS: readonly (keyof RecordBody)[] = ['key', 'headers']
+export const MESSAGE_OPTIONS = Object.keys(SEND_MESSAGE.fields) as readonly (keyof MessageBody)[]
+export const RECORD_OPTIONS = Object.keys(PUBLISH_RECORD.fields) as readonly (keyof RecordBody)[]
 
 /** The members that the items of each list must have, and those that they may have. */
 const MEMBERS: Readonly<Record<keyof Plan, readonly [needed: readonly string[], optional?: readonly string[]]>> = {

@@ -10,12 +10,12 @@ import { defined, invalidArgument, shown } from '../../../base/argument.ts'
 import { required } from '../../../base/assert.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { queueNamed, type TopicLister, topicNamed } from '../../operation/dataset.ts'
 import type { Right } from '../access/grant.ts'
 import type { TransactionAnswer } from '../schema/answer/maps.ts'
 import type { KeyOfMap } from '../schema/body.ts'
 import { foundItem, READ_AT_ONCE, readItems, readRevision } from '../schema/entry.ts'
 import { fromJson } from '../schema/json-value.ts'
-import { queueNamed, type TopicLister, topicNamed } from './dataset.ts'
 import { needsOf, type Plan } from './transaction-plan.ts'
 
 /** Finds the map that a name means, on which the transaction needs these rights, and perhaps the `ttl`. */

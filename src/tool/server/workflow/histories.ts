@@ -5,7 +5,7 @@ import { defined } from '../../../base/argument.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { orAborted } from '../../../call/pause.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { existingRun } from './runs.ts'
+import { existingRun } from '../../operation/run.ts'
 
 /** How long a history is kept, as a multiple of the time that reading it took. So a short one is nearly always new. */
 const KEPT = 10

@@ -2,10 +2,9 @@
 
 import type { RunHandle, RunStreamEntry } from '../../../api/workflow/definition/handle.ts'
 import { badArgument } from '../../../base/argument.ts'
-import { isTroupeError } from '../../../base/error.ts'
 import { PlacedEvent } from '../http/stream.ts'
 import type { RunStreamItem } from '../schema/answer/workflows.ts'
-import { toJson } from '../schema/json-value.ts'
+import { valueOrReason } from '../schema/json-value.ts'
 
 /** Returns the offset after a client's last event; undefined if the client has had none. */
 export function offsetAfter(lastId = ''): number | undefined {
@@ -15,17 +14,15 @@ export function offsetAfter(lastId = ''): number | undefined {
 }
 
 /** Reads no faster than its caller. */
-export async function* streamEvents(run: RunHandle, from: number, signal: AbortSignal): AsyncGenerator<PlacedEvent> {
-  for await (const entry of run.stream({ from, signal })) yield new PlacedEvent(itemOf(entry), `${entry.offset}`)
+export async function* streamEvents(
+  run: RunHandle,
+  entries: AsyncIterable<RunStreamEntry>,
+  signal: AbortSignal,
+): AsyncGenerator<PlacedEvent> {
+  for await (const entry of entries) yield new PlacedEvent(itemOf(entry), `${entry.offset}`)
   yield new PlacedEvent({ state: (await run.status({ signal }))?.state }, undefined, 'end')
 }
 
 function itemOf({ value, ...entry }: RunStreamEntry): RunStreamItem {
-  try {
-    return value === undefined ? entry : { ...entry, value: toJson(value) }
-  } catch (error) {
-    // Ending the stream would bring the client back to the same entry for ever.
-    if (isTroupeError(error)) return { ...entry, unreadable: error.message }
-    throw error
-  }
+  return value === undefined ? entry : { ...entry, ...valueOrReason(value) }
 }

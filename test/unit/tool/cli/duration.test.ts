@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { parseDuration } from '../../../../src/tool/cli/line/command-line.ts'
+import { parseDuration } from '../../../../src/tool/operation/time-field.ts'
 
 test('a duration without a unit is in milliseconds, as in the first version, and 1 to 99 are refused, because they are probably meant as seconds', () => {
   const given = ['5000', '100', '0', '1', '99', '90s', '1h30m', '1.5s', 'soon', '']

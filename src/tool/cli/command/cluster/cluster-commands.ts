@@ -2,11 +2,12 @@
 
 import { defined } from '../../../../base/argument.ts'
 import { storedKey } from '../../../../base/key/hash-range.ts'
-import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../../../../base/key/key-interval.ts'
+import { indexOfPoint, type KeyPoint, pointOf } from '../../../../base/key/key-interval.ts'
 import { isDirectory, isHashRanged, isRanged } from '../../../../base/key/ranged-name.ts'
 import { tenantOf } from '../../../../base/key/tenant.ts'
 import type { ClusterStatus, GroupStatus } from '../../../../contract/contract.ts'
 import { HashSharding } from '../../../../native/format/sharding/hash.ts'
+import { servedRanges } from '../../../operation/cluster.ts'
 import { migrationProblems } from '../../../server/diagnosis/migration.ts'
 import { describeLoss } from '../../../server/diagnosis/zones.ts'
 import { CLIENT_FLAGS, callOptions, clientOptions, onCluster, withClient } from '../../client/client-command.ts'
@@ -286,12 +287,9 @@ function hashedPlace({ groups }: ClusterStatus, map: string, key: string): Group
   return hashed.find((group) => group.shard === shard)
 }
 
-/** The range shard that serves a key. One that still copies its keys does not. */
+/** The range shard that serves a key. */
 function rangeOf({ groups }: ClusterStatus, point: KeyPoint): GroupStatus | undefined {
-  const ranges = groups.flatMap(({ from, further = [], copies, ...group }) =>
-    from === undefined || copies !== undefined ? [] : [from, ...further].map((point) => ({ ...group, from: point })),
-  )
-  ranges.sort((one, other) => comparePoints(one.from, other.from))
+  const ranges = servedRanges(groups)
   return ranges[indexOfPoint(ranges, point)]
 }
 

@@ -4,10 +4,11 @@ import { badArgument } from '../../../../base/argument.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { isServing } from '../../../../contract/model/status.ts'
 import { LONGEST_SPLIT_MS } from '../../../../telemetry/node/question.ts'
+import { splitList } from '../../../operation/field.ts'
 import { addressesOf, askOnce, CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions } from '../../client/client-command.ts'
 import type { NodeClient } from '../../line/clients.ts'
 import type { Command, Terminal } from '../../line/command.ts'
-import { type CommandLine, splitList } from '../../line/command-line.ts'
+import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { forPeople, type Result } from '../../line/result.ts'
 import { columns } from '../../terminal/layout.ts'
@@ -23,7 +24,8 @@ export const DRILL_COMMAND: Command = {
   summary: 'cut the network between nodes for a while, and see what each side does',
   parameters: ['NODE,…'],
   flags: {
-    seconds: { value: 'N', help: 'the duration of the cut, from 5 to 600; default 30' },
+    duration: { value: 'DURATION', help: 'how long the cut lasts, from 5s to 10m; default 30s' },
+    seconds: { value: 'N', help: 'the former form of --duration', isCommon: true },
     cluster: { value: 'NAME', help: "the name of the cluster; needed unless it was started by 'troupe dev'" },
     connect: CLIENT_FLAGS.connect,
     ...CREDENTIAL_FLAGS,
@@ -32,7 +34,7 @@ export const DRILL_COMMAND: Command = {
   },
   examples: [
     ['troupe drill split n3', 'cut n3 off from the other nodes for 30 seconds'],
-    ['troupe drill split n4,n5 --seconds 60', 'n4 and n5 still reach each other'],
+    ['troupe drill split n4,n5 --duration 1m', 'n4 and n5 still reach each other'],
     ['troupe drill split n3 --cluster staging', 'in a cluster with this name'],
   ],
   notes: [
@@ -46,7 +48,9 @@ all named 'troupe-drill', and are emptied at the end.`,
 }
 
 async function* drill(line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
-  const seconds = line.count('seconds', LEAST_SECONDS) ?? 30
+  const duration = line.milliseconds('duration', LEAST_SECONDS * 1000) ?? 30_000
+  if (duration > LONGEST_SPLIT_MS) throw line.wrong(`--duration must be at most 10m, got '${line.text('duration')}'`)
+  const seconds = line.count('seconds', LEAST_SECONDS) ?? Math.round(duration / 1000)
   if (seconds * 1000 > LONGEST_SPLIT_MS)
     throw line.wrong(`--seconds must be at most ${LONGEST_SPLIT_MS / 1000}, got ${seconds}`)
   const status = await askOnce(line, terminal, (client) => client.cluster.status())

@@ -3,7 +3,9 @@
 import type { ActorInfo, ProgramActors } from '../../../../api/actor/inspect/census.ts'
 import type { ActorRef } from '../../../../api/actor/process/actor-ref.ts'
 import { TroupeError } from '../../../../base/error.ts'
+import { LIST_ACTORS } from '../../../operation/cluster.ts'
 import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
+import { commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
 import type { Client, Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import type { Results } from '../../line/result.ts'
@@ -13,11 +15,9 @@ import { elapsed, show } from '../../terminal/text.ts'
 
 const HEADS = ['ACTOR', 'NAME', 'ID', 'STATE', 'WAITING', 'OLDEST', 'HANDLED', 'RESTARTS']
 
-const list: Command = {
+const list = commandOf(LIST_ACTORS, ON_CLUSTER, {
   name: 'actors',
-  summary: 'show the actors of all programs as trees',
   parameters: [],
-  flags: CLIENT_FLAGS,
   examples: [
     ['troupe actors', 'each actor below the one that started it'],
     ['troupe actors --json | jq .lost', 'lost messages of each program'],
@@ -28,13 +28,12 @@ actor wait in its thread, and are not counted. Of more than 1,000 actors of a pr
 are shown.`,
     'Actors belong to programs that use the cluster, not to its nodes. A program is shown from its first actor on.',
   ],
-  run: onCluster(async (client, line) => {
-    const programs = await client.actors.list(callOptions(line))
-    const shown = programs.filter(({ isSilent, count, lost }) => isSilent || count + lost > 0)
+  run: async ({ perform }) => {
+    const shown = await perform()
     const text = shown.length === 0 ? 'no program has actors' : () => Promise.all(shown.map(programText))
     return { jsonLines: shown, text }
-  }),
-}
+  },
+})
 
 const call: Command = {
   name: 'call',

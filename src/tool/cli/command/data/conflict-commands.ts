@@ -1,11 +1,14 @@
 /** `troupe conflicts` and `troupe settle`: conflicts in eventually consistent maps. */
 
 import type { ConflictingValue, MapConflict } from '../../../../api/data/map/eventual-map.ts'
-import { eventualMap, settleConflict } from '../../../../api/data/map/map-kind.ts'
+import { eventualMap } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
+import { PREFIX, SETTLE_CONFLICT } from '../../../operation/maps.ts'
 import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
 import { emptyMapNote } from '../../client/map-name.ts'
+import { commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
 import type { Command } from '../../line/command.ts'
+import { flagsOf } from '../../line/option-flag.ts'
 import { failed, forPeople } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
 import { row, show } from '../../terminal/text.ts'
@@ -15,7 +18,7 @@ const list: Command = {
   summary: 'list the keys of an eventually consistent map whose values are in conflict',
   parameters: ['MAP'],
   flags: {
-    prefix: { value: 'TEXT', help: 'only keys that begin with this' },
+    ...flagsOf({ prefix: PREFIX }),
     limit: { value: 'N', help: 'print at most N; default: all' },
     ...CLIENT_FLAGS,
   },
@@ -40,28 +43,21 @@ const list: Command = {
   }),
 }
 
-const settle: Command = {
+const settle = commandOf(SETTLE_CONFLICT, ON_CLUSTER, {
   name: 'settle',
-  summary: 'replace the values of a key that are in conflict',
   parameters: ['MAP', 'KEY', 'VALUE'],
-  flags: {
-    path: { value: 'PATH', help: 'the register within a `crdt` value, if several have a conflict' },
-    ...VALUE_FLAGS,
-    ...CLIENT_FLAGS,
-  },
+  flags: VALUE_FLAGS,
   examples: [
     ['troupe settle online ann "room 7"', 'this value replaces all that are in conflict'],
     ['troupe settle posts post-1 News --path /title', 'the other fields stay as they are'],
   ],
   notes: ['A value that somebody writes at the same time through another node stays, and is a new conflict.'],
-  run: onCluster(async (client, line, terminal) => {
-    const [map, key] = [line.parameter(0), line.parameter(1)]
-    const resolution = { map, key, path: line.text('path'), value: await givenValue(line, 2, terminal) }
-    const replaced = await settleConflict(client, resolution, callOptions(line))
+  run: async ({ perform, input: { map, key }, line, terminal }) => {
+    const replaced = await perform({ value: await givenValue(line, 2, terminal) })
     if (replaced === 0) return failed(`'${key}' has no conflict in ${map}`)
     return { json: { map, key, replaced }, text: `replaced ${replaced} values` }
-  }),
-}
+  },
+})
 
 export const CONFLICT_COMMANDS: readonly Command[] = [list, settle]
 

@@ -1,8 +1,8 @@
 /** Prints the entries of maps. */
 
-import type { Versioned } from '../../../../api/data/map/map.ts'
 import { hasCrdtValue, type KindEntry } from '../../../../api/data/map/map-kind.ts'
 import type { Millis } from '../../../../base/time.ts'
+import type { NamedHandle } from '../../client/with-map.ts'
 import { EXIT } from '../../line/failure.ts'
 import type { Result } from '../../line/result.ts'
 import { elapsed, row, show } from '../../terminal/text.ts'
@@ -12,7 +12,7 @@ are printed as Node prints them. With --json, bytes become base64, sets and maps
 texts of digits. If a key has values in conflict, the newest one is printed, and --json has the rest in "others". If a
 key expires, --json has its remaining milliseconds in "ttl".`
 
-type Found = Versioned<unknown> & Pick<KindEntry, 'others'>
+type Found = Omit<KindEntry, 'key'> & { readonly receipt?: unknown }
 
 /** Prints the value alone, so that scripts can use it. An absent key gives the exit code 1. */
 export function valueResult(map: string, key: string, found: Found | undefined): Result {
@@ -38,4 +38,9 @@ function expiresIn(ttl: Millis): string {
 
 function conflictNote({ key, others }: KindEntry): string | undefined {
   return others && `troupe: '${key}' has ${others.length + 1} values in conflict: --json prints all of them`
+}
+
+export async function deletedResult(map: NamedHandle, keys: number): Promise<Result> {
+  const note = keys === 0 ? await map.emptyNote() : undefined
+  return { json: { map: map.name, keys }, text: `deleted ${keys} keys`, note }
 }

@@ -14,7 +14,7 @@ import {
 } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { failed, listing, type Result } from '../../line/result.ts'
+import { failed, following, listing, type Result, type Results } from '../../line/result.ts'
 import { CommandNotRunnable, NOT_FOUND, runChild } from '../../terminal/child-process.ts'
 import { row, show } from '../../terminal/text.ts'
 
@@ -157,15 +157,12 @@ async function listLocks(client: Client, line: CommandLine): Promise<Result> {
   return listing(found, none, [['LOCK', 'TOKEN', 'WAITING', 'VALUE'], ...found.flatMap(lockRows)])
 }
 
-async function* watchLock(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
+function watchLock(client: Client, line: CommandLine, terminal: Terminal): Results {
   const name = line.parameter(0)
   if (name === '') throw line.wrong('--watch needs NAME, the lock to watch')
   const signal = terminal.interruption()
-  try {
-    for await (const state of client.observe(name, { signal })) yield { json: state, text: () => stateText(state) }
-  } catch (error) {
-    if (!signal.aborted) throw error
-  }
+  const states = client.observe(name, { signal })
+  return following(line, signal, states, (state) => ({ json: state, text: () => stateText(state) }))
 }
 
 function lockRows({ name, holders, waiting }: LockState): readonly string[][] {

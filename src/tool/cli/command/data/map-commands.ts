@@ -2,30 +2,24 @@
 
 import type { Lifetime } from '../../../../api/data/map/expiry.ts'
 import type { MapChange } from '../../../../api/data/map/map.ts'
-import { hasCrdtValue } from '../../../../api/data/map/map-kind.ts'
+import { hasCrdtValue, mapOfKind } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { lossIn } from '../../../../base/value/lost-value.ts'
+import { CLEAR_MAP, DELETE_KEY, GET_KEY, PREFIX, SET_KEY } from '../../../operation/maps.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { KIND_FLAG } from '../../client/dataset.ts'
-import {
-  type AnyMap,
-  type EmptyNote,
-  EXPIRY_FLAGS,
-  IF_REVISION_FLAG,
-  READ_FLAG,
-  withHandle,
-  withMap,
-  writeOptions,
-} from '../../client/with-map.ts'
+import { CONFIRMED, commandOf } from '../../client/operation-command.ts'
+import { type NamedHandle, onMap, READ_FLAG } from '../../client/with-map.ts'
 import type { Command, Terminal } from '../../line/command.ts'
-import type { CommandLine, Flags } from '../../line/command-line.ts'
-import { listing, type Result } from '../../line/result.ts'
+import type { CommandLine } from '../../line/command-line.ts'
+import { flagsOf } from '../../line/option-flag.ts'
+import { following, listing, type Result, type Results } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
 import { row, show } from '../../terminal/text.ts'
-import { entryResult, SHOWN_AS, valueResult } from './key-result.ts'
+import { deletedResult, entryResult, SHOWN_AS, valueResult } from './key-result.ts'
 
-const PREFIX_FLAG: Flags = { prefix: { value: 'TEXT', help: 'only keys that begin with this' } }
+const PREFIX_FLAG = flagsOf({ prefix: PREFIX })
 
 const list: Command = {
   name: 'maps',
@@ -52,31 +46,24 @@ events@+hash.`,
   }),
 }
 
-const get: Command = {
+const get = commandOf(GET_KEY, onMap('read', mapOfKind), {
   name: 'map get',
-  summary: 'print the value of a key',
   parameters: ['MAP', 'KEY'],
-  flags: { ...READ_FLAG, ...KIND_FLAG, ...CLIENT_FLAGS },
+  flags: READ_FLAG,
   examples: [
     ['troupe map get users ann', 'the newest value'],
     ['troupe map get users ann --read local', 'what the nearest replica holds, even without a majority'],
     ['troupe map get users ann --json', 'with its revision and receipt'],
   ],
   notes: [SHOWN_AS, 'If the key has no value, the exit code is 1, and with --json the revision is 0.'],
-  run: withMap('read', getValue),
-}
+  run: async ({ perform, subject: map, input: { key }, line }) =>
+    valueResult(map.name, key, await perform(defined({ read: line.readLevel('read') }))),
+})
 
-const set: Command = {
+const set = commandOf(SET_KEY, onMap('change', mapOfKind), {
   name: 'map set',
-  summary: 'store a value',
   parameters: ['MAP', 'KEY', 'VALUE'],
-  flags: {
-    ...VALUE_FLAGS,
-    ...IF_REVISION_FLAG,
-    ...EXPIRY_FLAGS,
-    ...KIND_FLAG,
-    ...CLIENT_FLAGS,
-  },
+  flags: VALUE_FLAGS,
   examples: [
     ['troupe map set greetings hello Hi', 'a text'],
     [`troupe map set users ann '{"age":7}' --json-value`, 'an object'],
@@ -89,42 +76,40 @@ const set: Command = {
     'Prints the revision when a majority has the value on disk (or as the durability of the cluster says).',
     'Each write sets the expiry of its key anew, unless it has --keep-ttl. With --ttl never, the key does not expire.',
   ],
-  run: withMap('change', setValue),
-}
+  run: async ({ perform, subject: map, input: { key }, line, terminal }) => {
+    const { revision, receipt } = await perform({ value: await givenValue(line, 2, terminal) })
+    const text = revision === 0n ? 'written' : `revision ${revision}`
+    return { json: { map: map.name, key, revision, receipt }, text }
+  },
+})
 
-const remove: Command = {
+const remove = commandOf(DELETE_KEY, onMap('delete', mapOfKind), {
   name: 'map delete',
-  summary: 'remove a key',
   parameters: ['MAP', 'KEY'],
-  flags: { ...IF_REVISION_FLAG, ...KIND_FLAG, ...CLIENT_FLAGS },
   examples: [
     ['troupe map delete users ann', 'whatever its value'],
     ['troupe map delete users ann --if-revision 1700000000000000', 'only if it has not changed since'],
   ],
   notes: ['Deleting an absent key is no error. With --json, "existed" is false then.'],
-  run: withMap('delete', deleteKey),
-}
+  run: async ({ perform, subject: map, input: { key } }) => {
+    const { existed, revision, receipt } = await perform()
+    const at = revision === 0n ? '' : ` at revision ${revision}`
+    const text = existed ? `deleted${at}` : `'${key}' had no value in ${map.name}`
+    return { json: { map: map.name, key, existed, revision, receipt }, text }
+  },
+})
 
-const clear: Command = {
+const clear = commandOf(CLEAR_MAP, onMap('clear'), {
   name: 'map clear',
-  summary: 'delete a map with all its keys',
   parameters: ['MAP'],
-  flags: { yes: { help: 'confirm the deletion (required)' }, ...KIND_FLAG, ...CLIENT_FLAGS },
+  ...CONFIRMED,
   examples: [['troupe map clear users --yes', 'however many keys it has']],
   notes: [
     'Prints the number of deleted keys. Keys that are written at the same time may stay.',
     'A map with options needs its full name, such as events@+range, or --kind.',
   ],
-  run: withHandle('clear', async (map, line, _, emptyNote) => {
-    if (!line.has('yes')) throw line.wrong(`'map clear' cannot be undone: confirm it with --yes`)
-    const keys = await map.clear(callOptions(line))
-    return {
-      json: { map: map.name, keys },
-      text: `deleted ${keys} keys`,
-      note: keys === 0 ? await emptyNote() : undefined,
-    }
-  }),
-}
+  run: async ({ perform, subject: map }) => deletedResult(map, await perform()),
+})
 
 const scan: Command = {
   name: 'map scan',
@@ -147,7 +132,7 @@ const scan: Command = {
     ['troupe map scan users --json | jq .key', 'one JSON document per line'],
   ],
   notes: [SHOWN_AS],
-  run: withMap('read', scanMap),
+  run: onMap('read', mapOfKind).open(scanMap),
 }
 
 const watch: Command = {
@@ -171,7 +156,7 @@ const watch: Command = {
     'When a node is lost, the watch continues on another node and misses no change.',
   ],
   awaits: (line) => `a change of the map ${line.parameter(0)}`,
-  run: withHandle('read', watchMap),
+  run: onMap('read').open(watchMap),
 }
 
 export const MAP_COMMANDS: readonly Command[] = [list, get, set, remove, clear, scan, watch]
@@ -183,27 +168,7 @@ function optionsText({ ttl, limit }: Lifetime): string {
     .join(' ')
 }
 
-async function getValue(map: AnyMap, line: CommandLine): Promise<Result> {
-  const key = line.parameter(1)
-  const options = { ...callOptions(line), ...defined({ read: line.readLevel('read') }) }
-  return valueResult(map.name, key, await map.get(key, options))
-}
-
-async function setValue(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<Result> {
-  const key = line.parameter(1)
-  const { revision, receipt } = await map.set(key, await givenValue(line, 2, terminal), writeOptions(line))
-  return { json: { map: map.name, key, revision, receipt }, text: revision === 0n ? 'written' : `revision ${revision}` }
-}
-
-async function deleteKey(map: AnyMap, line: CommandLine): Promise<Result> {
-  const key = line.parameter(1)
-  const { existed, revision, receipt } = await map.delete(key, writeOptions(line))
-  const at = revision === 0n ? '' : ` at revision ${revision}`
-  const text = existed ? `deleted${at}` : `'${key}' had no value in ${map.name}`
-  return { json: { map: map.name, key, existed, revision, receipt }, text }
-}
-
-async function* scanMap(map: AnyMap, line: CommandLine, _: Terminal, emptyNote: EmptyNote): AsyncGenerator<Result> {
+async function* scanMap(map: NamedHandle, line: CommandLine): AsyncGenerator<Result> {
   const entries = map.scan({
     ...callOptions(line),
     ...defined({ prefix: line.text('prefix'), from: line.text('from'), until: line.text('until') }),
@@ -216,33 +181,23 @@ async function* scanMap(map: AnyMap, line: CommandLine, _: Terminal, emptyNote: 
     if (loss !== undefined) lost++
     yield loss === undefined ? entryResult(entry) : { note: `troupe: ${loss}` }
   }
-  if (keys === 0) yield { note: await emptyNote() }
+  if (keys === 0) yield { note: await map.emptyNote() }
   if (lost > 0)
     throw new TroupeError('DATA_DAMAGED', `the scan lacks ${lost} of ${keys} keys: set them again, or delete them`)
 }
 
-async function* watchMap(
-  map: AnyMap,
-  line: CommandLine,
-  terminal: Terminal,
-  emptyNote: EmptyNote,
-): AsyncGenerator<Result> {
+function watchMap(map: NamedHandle, line: CommandLine, terminal: Terminal): Results {
   const signal = terminal.interruption()
   const position = line.text('from')
   const from = position !== undefined && /^\d+$/.test(position) ? BigInt(position) : position
-  const limit = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
   const changes = map.watch({ signal, ...defined({ prefix: line.text('prefix'), from }) })
-  let seen = 0
+  let wantsNote = !line.has('json')
   // The watch must not wait for the note, or it would miss changes.
-  void emptyNote().then((note) => note !== undefined && seen === 0 && !line.has('json') && terminal.printError(note))
-  try {
-    for await (const change of changes) {
-      yield changeResult(change)
-      if (++seen >= limit) break
-    }
-  } catch (error) {
-    if (!signal.aborted) throw error
-  }
+  void map.emptyNote().then((note) => note !== undefined && wantsNote && terminal.printError(note))
+  return following(line, signal, changes, (change) => {
+    wantsNote = false
+    return changeResult(change)
+  })
 }
 
 function changeResult(change: MapChange<unknown>): Result {

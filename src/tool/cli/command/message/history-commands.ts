@@ -2,48 +2,40 @@
 
 import type { FinishedMessage, QueueEvent } from '../../../../api/message/history.ts'
 import { defined } from '../../../../base/argument.ts'
-import { CLIENT_FLAGS, callOptions, UNTIMED_FLAGS } from '../../client/client-command.ts'
+import { SEARCH_HISTORY } from '../../../operation/queues.ts'
+import { UNTIMED_FLAGS } from '../../client/client-command.ts'
+import { commandOf } from '../../client/operation-command.ts'
 import type { Command } from '../../line/command.ts'
+import { following } from '../../line/result.ts'
 import { headersOf } from '../../line/value.ts'
 import { row, show } from '../../terminal/text.ts'
-import { withQueue } from './queue-commands.ts'
+import { ON_QUEUE, withQueue } from './queue-commands.ts'
 
 const SHOWN_MESSAGES = 100
 const HISTORY_NOTE = 'The application must define the queue with the option `history`.'
 
-const history: Command = {
+const history = commandOf(SEARCH_HISTORY, ON_QUEUE, {
   name: 'queue history',
-  summary: 'list finished messages, the newest first',
   parameters: ['QUEUE'],
   flags: {
-    state: { value: 'STATE', help: 'only completed or only dead ones' },
-    text: { value: 'TEXT', help: 'only those whose id, key, value, result or error contains this text' },
-    error: { value: 'TEXT', help: 'only those whose last error contains this text' },
-    key: { value: 'KEY', help: 'only those with this key' },
     header: { value: 'NAME=TEXT', help: 'only those with this header; may be repeated' },
-    from: { value: 'TIME', help: 'only those that finished at this time or later, such as 2031-12-24T18:00Z' },
-    until: { value: 'TIME', help: 'only those that finished before this time' },
     limit: { value: 'N', help: `print at most N; default ${SHOWN_MESSAGES}, and with --json all` },
-    ...CLIENT_FLAGS,
   },
   examples: [
     ['troupe queue history emails', 'time, id, key, state, value, and the result or the error'],
     ['troupe queue history emails --text ann@', 'what became of the mails to Ann'],
   ],
   notes: [HISTORY_NOTE],
-  run: withQueue(async function* (queue, line) {
+  run: async function* ({ perform, line }) {
     const limit = line.count('limit', 1) ?? (line.has('json') ? Number.POSITIVE_INFINITY : SHOWN_MESSAGES)
-    const texts = { text: line.text('text'), error: line.text('error'), key: line.text('key') }
-    const times = { finishedAfter: line.time('from'), finishedBefore: line.time('until') }
-    const wanted = defined({ state: line.choice('state', ['completed', 'dead']), ...texts, ...times })
     let count = 0
-    for await (const message of queue.history({ ...callOptions(line), ...headersOf(line), ...wanted })) {
+    for await (const message of perform(headersOf(line))) {
       if (count++ === limit) return yield { note: `troupe: there are more than ${limit}: raise --limit` }
       yield { json: message, text: () => finishedText(message) }
     }
     if (count === 0) yield { note: 'troupe: the history has no such message' }
-  }),
-}
+  },
+})
 
 const events: Command = {
   name: 'queue events',
@@ -60,17 +52,10 @@ const events: Command = {
   ],
   notes: [HISTORY_NOTE],
   awaits: (line) => `an event of the queue ${line.parameter(0)}`,
-  run: withQueue(async function* (queue, line, terminal) {
+  run: withQueue((queue, line, terminal) => {
     const signal = terminal.interruption()
-    let left = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
-    try {
-      for await (const event of queue.events({ signal, ...defined({ from: line.text('from') }) })) {
-        yield { json: event, text: () => eventText(event) }
-        if (--left === 0) break
-      }
-    } catch (error) {
-      if (!signal.aborted) throw error
-    }
+    const all = queue.events({ signal, ...defined({ from: line.text('from') }) })
+    return following(line, signal, all, (event) => ({ json: event, text: () => eventText(event) }))
   }),
 }
 

@@ -2,45 +2,41 @@
 
 import type { InspectedQueueMessage, MessageName } from '../../../../api/message/queue/inspected-message.ts'
 import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
-import type { SendOptions } from '../../../../api/message/queue.ts'
-import { defined, LATEST_MS } from '../../../../base/argument.ts'
+import { LATEST_MS } from '../../../../base/argument.ts'
 import type { MessageHolder } from '../../../../contract/contract.ts'
-import { queueNamed } from '../../../server/service/dataset.ts'
+import { queueNamed } from '../../../operation/dataset.ts'
+import { INSPECT_MESSAGE, MESSAGE_NAME, REMOVE_MESSAGE, SEND_MESSAGE } from '../../../operation/queues.ts'
 import { peekListed } from '../../../server/service/messages.ts'
-import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions } from '../../client/client-command.ts'
+import { commandOf, onSubject } from '../../client/operation-command.ts'
 import type { Command } from '../../line/command.ts'
-import type { CommandLine, Flags } from '../../line/command-line.ts'
+import type { CommandLine } from '../../line/command-line.ts'
+import { flagsOf } from '../../line/option-flag.ts'
 import { failed, type Result } from '../../line/result.ts'
-import { givenValue, HEADER_FLAGS, headersOf, lineValues, VALUE_FLAGS } from '../../line/value.ts'
+import { givenValue, lineValues, VALUE_FLAGS } from '../../line/value.ts'
 import { columns } from '../../terminal/layout.ts'
 import { elapsed, row, show } from '../../terminal/text.ts'
-import { withQueue } from './queue-commands.ts'
+import { ON_QUEUE, withQueue } from './queue-commands.ts'
 import { sendLines } from './send-lines.ts'
 
 const STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
 const OPEN_STATES = ['leased', 'waiting', 'delayed'] as const
 const PEEK_LIMIT = 100
 
-/** The option that names a message by its deduplication id instead of its own id. */
-const NAME_FLAGS: Flags = { deduplicate: { value: 'ID', help: "your own id, from the option of 'queue send'" } }
+/** The queue need not exist. */
+const ON_ANY_QUEUE = onSubject((client, line) => client.queue(queueNamed(line.parameter(0))))
 
-const send: Command = {
+const send = commandOf(SEND_MESSAGE, ON_ANY_QUEUE, {
   name: 'queue send',
-  summary: 'send a message',
   parameters: ['QUEUE', '[VALUE]'],
-  flags: {
-    ...VALUE_FLAGS,
-    lines: { help: 'send each line of standard input as a message' },
-    key: { value: 'KEY', help: 'messages with the same key are delivered one at a time, in order' },
-    delay: { value: 'DURATION', help: 'deliver after this long, such as 30s or 2h' },
-    at: { value: 'TIME', help: 'deliver at this time, such as 2031-12-24T18:00Z' },
-    ttl: { value: 'DURATION', help: 'make it a dead letter if it is not done within this long' },
-    priority: { value: 'N', help: '0 (default) to 9, higher first' },
-    'max-attempts': { value: 'N', help: 'make it a dead letter after N failed attempts; default: as the queue says' },
-    retry: { value: 'DURATION', help: 'wait this long after each failed attempt; default: as the worker says' },
-    deduplicate: { value: 'ID', help: 'drop the message if one with this id was sent in the last five minutes' },
-    ...HEADER_FLAGS,
-    ...CLIENT_FLAGS,
+  names: { headers: 'header' },
+  flags: { ...VALUE_FLAGS, lines: { help: 'send each line of standard input as a message' } },
+  check: (line) => {
+    if (line.has('lines') === line.parameters(1).length > 0)
+      throw line.wrong(`'queue send' needs either VALUE ('-' for standard input) or --lines`)
+    if (line.has('delay') && line.has('at')) throw line.wrong('--delay and --at exclude each other')
+    if (line.has('lines') && line.has('deduplicate'))
+      throw line.wrong('--lines and --deduplicate exclude each other: all lines would count as one message')
   },
   examples: [
     ['troupe queue send emails hello', 'a text'],
@@ -54,30 +50,20 @@ commands inspect, move and remove take this id. An existing queue keeps its opti
     `With --lines, messages are sent while the lines arrive, and blank lines are skipped. If a line is invalid, the error
 names it, and says from which line on nothing was sent.`,
   ],
-  run: (line, terminal) => {
-    if (line.has('lines') === line.parameters(1).length > 0) {
-      throw line.wrong(`'queue send' needs either VALUE ('-' for standard input) or --lines`)
+  run: async ({ perform, subject: queue, input, line, terminal }) => {
+    if (!line.has('lines')) {
+      const sent = await perform({ value: await givenValue(line, 1, terminal) })
+      return { json: { queue: queue.name, ...sent }, text: sent.isDuplicate ? `${sent.id} (sent before)` : sent.id }
     }
-    if (line.has('delay') && line.has('at')) throw line.wrong('--delay and --at exclude each other')
-    if (line.has('lines') && line.has('deduplicate'))
-      throw line.wrong('--lines and --deduplicate exclude each other: all lines would count as one message')
-    const options = sendOptions(line)
-    return withClient(line, terminal, async (client) => {
-      const queue = client.queue(queueNamed(line.parameter(0)))
-      if (!line.has('lines')) {
-        const sent = await queue.send(await givenValue(line, 1, terminal), options)
-        return { json: { queue: queue.name, ...sent }, text: sent.isDuplicate ? `${sent.id} (sent before)` : sent.id }
-      }
-      const sent = await sendLines({ unit: 'line', batches: lineValues(line, terminal) }, (lines) =>
-        queue.sendAll(
-          lines.map(({ value }) => value),
-          options,
-        ),
-      )
-      return { json: { queue: queue.name, sent }, text: `${sent} sent` }
-    })
+    const sent = await sendLines({ unit: 'line', batches: lineValues(line, terminal) }, (lines) =>
+      queue.sendAll(
+        lines.map(({ value }) => value),
+        { ...input, ...callOptions(line) },
+      ),
+    )
+    return { json: { queue: queue.name, sent }, text: `${sent} sent` }
   },
-}
+})
 
 const peek: Command = {
   name: 'queue peek',
@@ -122,26 +108,24 @@ Messages that are not due yet come last, with the time of their next attempt.`,
   }),
 }
 
-const inspect: Command = {
+const inspect = commandOf(INSPECT_MESSAGE, ON_QUEUE, {
   name: 'queue inspect',
-  summary: 'print one message with its attempts and errors',
   parameters: ['QUEUE', '[ID]'],
-  flags: { ...NAME_FLAGS, ...CLIENT_FLAGS },
+  check: nameOf,
   examples: [['troupe queue inspect emails 3.1700000000000000', 'all that is known about the message']],
   notes: ['If there is no such message, the exit code is 1.'],
-  run: withQueue(async (queue, line) => {
-    const found = await queue.inspect(nameOf(line), callOptions(line))
-    if (found === undefined) return missing(queue, line)
-    return { json: found, text: () => columns(factsOf(found)) }
-  }),
-}
+  run: async ({ perform, subject: queue, line }) => {
+    const found = await perform()
+    return found === undefined ? missing(queue, line) : { json: found, text: () => columns(factsOf(found)) }
+  },
+})
 
 const move: Command = {
   name: 'queue move',
   summary: 'change the time at which a message is delivered',
   parameters: ['QUEUE', '[ID]'],
   flags: {
-    ...NAME_FLAGS,
+    ...flagsOf({ deduplicate: MESSAGE_NAME.deduplicate }),
     at: { value: 'TIME', help: 'deliver at this time, such as 2031-12-24T18:00Z; a time in the past means now' },
     delay: { value: 'DURATION', help: 'deliver after this long; 0 means now' },
     ...CLIENT_FLAGS,
@@ -164,21 +148,18 @@ const move: Command = {
   }),
 }
 
-const remove: Command = {
+const remove = commandOf(REMOVE_MESSAGE, ON_QUEUE, {
   name: 'queue remove',
-  summary: 'remove a message',
   parameters: ['QUEUE', '[ID]'],
-  flags: { ...NAME_FLAGS, ...CLIENT_FLAGS },
+  check: nameOf,
   examples: [
     ['troupe queue remove emails 3.1700000000000000', 'whether it waits, is being handled, or is dead'],
     ['troupe queue remove emails --deduplicate welcome-ann', 'by the id that its sender chose'],
   ],
   notes: ['If there is no such message, the exit code is 1.'],
-  run: withQueue(async (queue, line) => {
-    if (!(await queue.remove(nameOf(line), callOptions(line)))) return missing(queue, line)
-    return { json: { removed: 1 }, text: '1 removed' }
-  }),
-}
+  run: async ({ perform, subject: queue, line }) =>
+    (await perform()) ? { json: { removed: 1 }, text: '1 removed' } : missing(queue, line),
+})
 
 export const MESSAGE_COMMANDS: readonly Command[] = [send, peek, inspect, move, remove]
 
@@ -191,20 +172,6 @@ function nameOf(line: CommandLine): MessageName {
 function missing(queue: TroupeQueue<unknown>, line: CommandLine): Result {
   const name = line.text('deduplicate') ?? line.parameter(1)
   return failed(`there is no message '${name}' in ${queue.name}: it is done, was removed, or never existed`)
-}
-
-function sendOptions(line: CommandLine): SendOptions {
-  const given = {
-    key: line.text('key'),
-    delay: line.milliseconds('delay', 0),
-    at: line.time('at'),
-    ttl: line.milliseconds('ttl'),
-    priority: line.count('priority'),
-    maxAttempts: line.count('max-attempts', 1),
-    retry: line.milliseconds('retry', 0),
-    deduplicate: line.text('deduplicate'),
-  }
-  return { ...callOptions(line), ...headersOf(line), ...defined(given) }
 }
 
 function messageText(message: InspectedQueueMessage): string {

@@ -1,16 +1,19 @@
 /** `troupe queues`, and the commands on whole queues: `stats`, `pause`, `resume`, `purge`, `delete` and `redrive`. */
 
-import { type DeadLetterOptions, type DeadLetterProgress, REASONS } from '../../../../api/message/queue/dead-letters.ts'
+import type { DeadLetterOptions, DeadLetterProgress } from '../../../../api/message/queue/dead-letters.ts'
 import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import { defined } from '../../../../base/argument.ts'
 import type { NamedQueueStats, QueueStats } from '../../../../contract/contract.ts'
-import { queueNamed } from '../../../server/service/dataset.ts'
+import { queueNamed } from '../../../operation/dataset.ts'
+import { DEAD_LETTERS, DELETE_QUEUE, PAUSE_QUEUE, REDRIVE_TO, RESUME_QUEUE, WHAT } from '../../../operation/queues.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
 import { checkQueue } from '../../client/dataset.ts'
+import { CONFIRMED, commandOf, type Target } from '../../client/operation-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
+import { flagsOf } from '../../line/option-flag.ts'
 import { progressReporter } from '../../line/progress.ts'
 import { listing, type Result, type Results } from '../../line/result.ts'
 import { headersOf } from '../../line/value.ts'
@@ -18,13 +21,12 @@ import { elapsed, row } from '../../terminal/text.ts'
 
 type Use = (queue: TroupeQueue<unknown>, line: CommandLine, terminal: Terminal) => Results
 
-const WHAT = ['waiting', 'dead', 'all'] as const
+export const ON_QUEUE: Target<TroupeQueue<unknown>> = { open: withQueue }
 
 const REPORT_MS = 1000
 
 const DEAD_LETTER_FLAGS: Flags = {
-  reason: { value: 'REASON', help: `only dead letters with this reason: ${REASONS.join(', ')}` },
-  error: { value: 'TEXT', help: 'only those whose last error contains this text' },
+  ...flagsOf(DEAD_LETTERS),
   key: { value: 'KEY', help: 'only those with this key' },
   header: { value: 'NAME=TEXT', help: 'only those with this header; may be repeated' },
   'died-after': { value: 'TIME', help: 'only those that died at this time or later, such as 2031-12-24T18:00Z' },
@@ -72,48 +74,40 @@ const stats: Command = {
   }),
 }
 
-const pause: Command = {
+const pause = commandOf(PAUSE_QUEUE, ON_QUEUE, {
   name: 'queue pause',
-  summary: 'stop deliveries until the queue is resumed',
   parameters: ['QUEUE'],
-  flags: CLIENT_FLAGS,
   examples: [['troupe queue pause emails', 'messages can still be sent']],
   notes: ['Handlers that run may finish.'],
-  run: withQueue(async (queue, line) => {
-    await queue.pause(callOptions(line))
+  run: async ({ perform, subject: queue }) => {
+    await perform()
     return { json: { queue: queue.name, isPaused: true }, text: 'paused' }
-  }),
-}
+  },
+})
 
-const resume: Command = {
+const resume = commandOf(RESUME_QUEUE, ON_QUEUE, {
   name: 'queue resume',
-  summary: 'deliver messages again',
   parameters: ['QUEUE'],
-  flags: CLIENT_FLAGS,
   examples: [['troupe queue resume emails', 'after a pause']],
   notes: [],
-  run: withQueue(async (queue, line) => {
-    await queue.resume(callOptions(line))
+  run: async ({ perform, subject: queue }) => {
+    await perform()
     return { json: { queue: queue.name, isPaused: false }, text: 'resumed' }
-  }),
-}
+  },
+})
 
 const purge: Command = {
   name: 'queue purge',
   summary: 'remove messages for good',
   parameters: ['QUEUE'],
-  flags: {
-    what: { value: 'WHAT', help: 'waiting (default, with those that are being handled), dead or all' },
-    ...DEAD_LETTER_FLAGS,
-    ...CLIENT_FLAGS,
-  },
+  flags: { ...flagsOf({ what: WHAT }), ...DEAD_LETTER_FLAGS, ...CLIENT_FLAGS },
   examples: [
     ['troupe queue purge emails --what dead', 'dead letters only'],
     [`troupe queue purge emails --what dead --error 'no such user'`, 'those with this error'],
   ],
   notes: ['Prints the number of removed messages.', DEAD_LETTER_NOTE],
   run: withQueue(async (queue, line, terminal) => {
-    const what = line.choice('what', WHAT) ?? 'waiting'
+    const what = line.read('what', WHAT)
     if (what === 'dead') return workThrough(line, terminal, 'removed', (options) => queue.purge(what, options))
     const other = Object.keys(DEAD_LETTER_FLAGS).find((flag) => line.has(flag))
     if (other !== undefined) throw line.wrong(`--${other} needs --what dead`)
@@ -122,22 +116,20 @@ const purge: Command = {
   }),
 }
 
-const remove: Command = {
+const remove = commandOf(DELETE_QUEUE, ON_QUEUE, {
   name: 'queue delete',
-  summary: 'delete a queue with its messages',
   parameters: ['QUEUE'],
-  flags: { yes: { help: 'confirm the deletion (required)' }, ...CLIENT_FLAGS },
+  ...CONFIRMED,
   examples: [['troupe queue delete emails --yes', 'with its dead letters, results and options']],
   notes: [
     `Fails with CONFLICT while the queue has workers or schedules: end them first. Prints the number of removed
 messages.`,
   ],
-  run: withQueue(async (queue, line) => {
-    if (!line.has('yes')) throw line.wrong(`'queue delete' cannot be undone: confirm it with --yes`)
-    const count = await queue.delete(callOptions(line))
-    return { json: { queue: queue.name, removed: count }, text: `deleted, ${count} removed` }
-  }),
-}
+  run: async ({ perform, subject: queue }) => {
+    const removed = await perform()
+    return { json: { queue: queue.name, removed }, text: `deleted, ${removed} removed` }
+  },
+})
 
 const redrive: Command = {
   name: 'queue redrive',
@@ -145,7 +137,7 @@ const redrive: Command = {
   parameters: ['QUEUE'],
   flags: {
     ...DEAD_LETTER_FLAGS,
-    to: { value: 'QUEUE', help: 'move them to the end of this queue, which must exist' },
+    ...flagsOf({ to: REDRIVE_TO }),
     rate: { value: 'N', help: 'send at most N per second' },
     ...CLIENT_FLAGS,
   },
@@ -243,7 +235,7 @@ async function workThrough(
 
 function selectionOf(line: CommandLine): DeadLetterOptions {
   const selection = defined({
-    reason: line.choice('reason', REASONS),
+    reason: line.read('reason', DEAD_LETTERS.reason),
     error: line.text('error'),
     key: line.text('key'),
     diedAfter: line.time('died-after'),

@@ -1,15 +1,25 @@
 /** `troupe schedules` and `troupe schedule …`: list, set, trigger, pause and remove schedules. */
 
-import { MISSED, OVERLAPS, type ScheduleState, type ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
+import type { ScheduleState, ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
 import { defined } from '../../../../base/argument.ts'
 import { calendarText } from '../../../../base/calendar/calendar.ts'
 import { nextFirings } from '../../../../platform/next-firings.ts'
-import { queueNamed } from '../../../server/service/dataset.ts'
+import { queueNamed } from '../../../operation/dataset.ts'
+import {
+  BACKFILL_SCHEDULE,
+  PAUSE_SCHEDULE,
+  REMOVE_SCHEDULE,
+  RESUME_SCHEDULE,
+  type ScheduleName,
+  SET_SCHEDULE,
+  TRIGGER_SCHEDULE,
+} from '../../../operation/schedules.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
+import { commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { failed, listing, type Result } from '../../line/result.ts'
-import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from '../../line/value.ts'
+import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
 import { elapsed, show } from '../../terminal/text.ts'
 
 /** How long ago the only time of a schedule may be. A schedule with an older time would never fire. */
@@ -46,25 +56,12 @@ those at which the last message was not done.`,
   }),
 }
 
-const set: Command = {
+const set = commandOf(SET_SCHEDULE, ON_CLUSTER, {
   name: 'schedule set',
-  summary: 'send a message to a queue at set times',
   parameters: ['QUEUE', 'ID', 'VALUE'],
-  flags: {
-    ...TIME_FLAGS,
-    missed: {
-      value: 'WHICH',
-      help: 'send a message for missed times: skip (default), latest or all',
-    },
-    overlap: {
-      value: 'WHICH',
-      help: 'while the last message is not done: queue (default), ordered, skip or replace',
-    },
-    until: { value: 'TIME', help: 'end the schedule at this time' },
-    ...VALUE_FLAGS,
-    ...HEADER_FLAGS,
-    ...CLIENT_FLAGS,
-  },
+  names: { headers: 'header' },
+  flags: { ...TIME_FLAGS, ...VALUE_FLAGS },
+  check: timeOf,
   examples: [
     [`troupe schedule set reports nightly full --cron '0 3 * * *' --time-zone Europe/Berlin`, 'every day at 03:00'],
     ['troupe schedule set reports beat short --every 1m', 'every minute'],
@@ -75,26 +72,13 @@ const set: Command = {
 again changes nothing; another schedule with the same id replaces it. A time is missed if it passes while the schedule
 is paused or no leader runs.`,
   ],
-  run: (line, terminal) => {
-    const time = timeOf(line)
-    const missed = line.choice('missed', MISSED)
-    const overlap = line.choice('overlap', OVERLAPS)
-    const until = line.time('until')
-    return withClient(line, terminal, async (client) => {
-      const queue = queueNamed(line.parameter(0))
-      const id = line.parameter(1)
-      await client.schedule(queue, id, time, {
-        ...callOptions(line),
-        ...headersOf(line),
-        value: await givenValue(line, 2, terminal),
-        ...defined({ missed, overlap, until }),
-      })
-      const all = await client.schedules.list(callOptions(line))
-      const nextAt = all.find((each) => each.queue === queue.name && each.id === id)?.nextAt
-      return { json: { queue: queue.name, id, nextAt }, text: `next at ${timeText(nextAt)}` }
-    })
+  run: async ({ perform, subject: client, input: { queue, id }, line, terminal }) => {
+    await perform({ time: timeOf(line), value: await givenValue(line, 2, terminal) })
+    const all = await client.schedules.list(callOptions(line))
+    const nextAt = all.find((each) => each.queue === queue && each.id === id)?.nextAt
+    return { json: { queue, id, nextAt }, text: `next at ${timeText(nextAt)}` }
   },
-}
+})
 
 const next: Command = {
   name: 'schedule next',
@@ -122,7 +106,7 @@ const next: Command = {
     if (queue === '') return resultOf(nextFirings(timeOf(line), { count }))
     return withClient(line, terminal, async (client) => {
       const times = await client.schedules.nextFirings(queueNamed(queue), id, { ...callOptions(line), count })
-      return times === undefined ? absent(queue, id) : resultOf(times)
+      return times === undefined ? absent({ queue, id }) : resultOf(times)
     })
   },
 }
@@ -136,88 +120,60 @@ function timeIn(time: number, timeZone: string): string {
 
 const ABSENT = 'If there is no such schedule, the exit code is 1.'
 
-const trigger: Command = {
+const trigger = commandOf(TRIGGER_SCHEDULE, ON_CLUSTER, {
   name: 'schedule trigger',
-  summary: 'send the message of a schedule now',
   parameters: ['QUEUE', 'ID'],
-  flags: CLIENT_FLAGS,
   examples: [['troupe schedule trigger reports nightly', 'prints the id of the message']],
   notes: [`The next times of the schedule stay as they are. ${ABSENT}`],
-  run: onCluster(async (client, line) => {
-    const [queue, id] = [queueNamed(line.parameter(0)), line.parameter(1)]
-    const sent = await client.schedules.trigger(queue, id, callOptions(line))
-    return sent === undefined ? absent(queue.name, id) : { json: { queue: queue.name, ...sent }, text: sent.id }
-  }),
-}
-
-const backfill: Command = {
-  name: 'schedule backfill',
-  summary: 'send the messages of a schedule for past times',
-  parameters: ['QUEUE', 'ID'],
-  flags: {
-    from: { value: 'TIME', help: 'the beginning of the range (required), such as 2031-12-24' },
-    until: { value: 'TIME', help: 'its end; default: now' },
-    ...CLIENT_FLAGS,
+  run: async ({ perform, input }) => {
+    const sent = await perform()
+    return sent === undefined ? absent(input) : { json: { queue: input.queue, ...sent }, text: sent.id }
   },
+})
+
+const backfill = commandOf(BACKFILL_SCHEDULE, ON_CLUSTER, {
+  name: 'schedule backfill',
+  parameters: ['QUEUE', 'ID'],
   examples: [['troupe schedule backfill reports nightly --from 2031-12-24', 'a message for each night since']],
   notes: [
     `The range can have at most 1,000 times. One that got a message within the last hour gets no second one. ${ABSENT}`,
   ],
-  run: onCluster(async (client, line) => {
-    const [queue, id, from] = [queueNamed(line.parameter(0)), line.parameter(1), line.time('from')]
-    if (from === undefined) throw line.wrong(`'schedule backfill' needs --from TIME`)
-    const range = { from, ...defined({ until: line.time('until') }) }
-    const times = await client.schedules.backfill(queue, id, range, callOptions(line))
-    if (times === undefined) return absent(queue.name, id)
-    return { json: { queue: queue.name, id, times }, text: [...times.map(timeText), `${times.length} sent`] }
-  }),
-}
+  run: async ({ perform, input: { queue, id } }) => {
+    const times = await perform()
+    if (times === undefined) return absent({ queue, id })
+    return { json: { queue, id, times }, text: [...times.map(timeText), `${times.length} sent`] }
+  },
+})
 
-const pause: Command = {
+const pause = commandOf(PAUSE_SCHEDULE, ON_CLUSTER, {
   name: 'schedule pause',
-  summary: 'stop a schedule until it is resumed',
   parameters: ['QUEUE', 'ID'],
-  flags: CLIENT_FLAGS,
   examples: [['troupe schedule pause reports nightly', 'messages that were sent stay in the queue']],
   notes: [`Setting the schedule again does not resume it. ${ABSENT}`],
-  run: changeSchedule('pause', (name) => ({ json: { ...name, isPaused: true }, text: 'paused' })),
-}
+  run: async ({ perform, input }) =>
+    (await perform()) ? { json: { ...input, isPaused: true }, text: 'paused' } : absent(input),
+})
 
-const resume: Command = {
+const resume = commandOf(RESUME_SCHEDULE, ON_CLUSTER, {
   name: 'schedule resume',
-  summary: 'continue a paused schedule',
   parameters: ['QUEUE', 'ID'],
-  flags: CLIENT_FLAGS,
   examples: [['troupe schedule resume reports nightly', 'after a pause']],
   notes: [`Times that passed meanwhile are missed: the option --missed of 'schedule set' applies. ${ABSENT}`],
-  run: changeSchedule('resume', (name) => ({ json: { ...name, isPaused: false }, text: 'resumed' })),
-}
+  run: async ({ perform, input }) =>
+    (await perform()) ? { json: { ...input, isPaused: false }, text: 'resumed' } : absent(input),
+})
 
-const remove: Command = {
+const remove = commandOf(REMOVE_SCHEDULE, ON_CLUSTER, {
   name: 'schedule remove',
-  summary: 'remove a schedule',
   parameters: ['QUEUE', 'ID'],
-  flags: CLIENT_FLAGS,
   examples: [['troupe schedule remove reports nightly', 'messages that were sent stay in the queue']],
   notes: [ABSENT],
-  run: changeSchedule('remove', () => ({ json: { removed: 1 }, text: '1 removed' })),
-}
+  run: async ({ perform, input }) => ((await perform()) ? { json: { removed: 1 }, text: '1 removed' } : absent(input)),
+})
 
 export const SCHEDULE_COMMANDS: readonly Command[] = [list, set, next, trigger, backfill, pause, resume, remove]
 
-/** Runs a command that changes the schedule which its parameters name. */
-function changeSchedule(
-  change: 'pause' | 'resume' | 'remove',
-  resultOf: (name: { readonly queue: string; readonly id: string }) => Result,
-): Command['run'] {
-  return onCluster(async (client, line) => {
-    const [queue, id] = [queueNamed(line.parameter(0)), line.parameter(1)]
-    const isThere = await client.schedules[change](queue, id, callOptions(line))
-    return isThere ? resultOf({ queue: queue.name, id }) : absent(queue.name, id)
-  })
-}
-
-function absent(queue: string, id: string): Result {
+function absent({ queue, id }: ScheduleName): Result {
   return failed(`there is no schedule '${id}' for ${queue}; run 'troupe schedules' to list them`)
 }
 

@@ -1,22 +1,33 @@
 /** `troupe topics` and `troupe topic …`: publish and read records, and manage consumer groups. */
 
-import { type TopicBatch, type TopicRecord, topicPattern } from '../../../../api/message/topic.ts'
+import { type TopicBatch, type TopicRecord, type TroupeTopic, topicPattern } from '../../../../api/message/topic.ts'
 import { defined, invalidArgument, unknownName } from '../../../../base/argument.ts'
 import type { GroupOffsets, NamedTopic, Position } from '../../../../contract/contract.ts'
 import { matchesPattern, recordsBehind } from '../../../../contract/convention/topic.ts'
-import { offsetOf, topicNamed } from '../../../server/service/dataset.ts'
+import { offsetOf, topicNamed } from '../../../operation/dataset.ts'
+import { parseDuration, readTime } from '../../../operation/time-field.ts'
+import { DELETE_GROUP, DELETE_TOPIC, PUBLISH_RECORD, RESET_GROUP } from '../../../operation/topics.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { knownTopic } from '../../client/dataset.ts'
+import { CONFIRMED, commandOf, onSubject, type Target } from '../../client/operation-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
-import { type CommandLine, parseDuration, readTime } from '../../line/command-line.ts'
+import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { listing, type Result } from '../../line/result.ts'
-import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from '../../line/value.ts'
+import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
 import { elapsed, row, show } from '../../terminal/text.ts'
 
 const OFFSETS = /^\d+:\d+(,\d+:\d+)*$/
 const PATTERN = /[*>]/
 const POSITIONS = 'earliest, latest, a time, how long ago (10m), or PARTITION:OFFSET,…'
+
+export const ON_TOPIC: Target<TroupeTopic<unknown>> = onSubject((client, line) =>
+  knownTopic(client, line.parameter(0), callOptions(line)),
+)
+/** The topic need not exist. */
+const ON_ANY_TOPIC = onSubject(async (client, line) =>
+  client.topic(await topicNamed(client, line.parameter(0), callOptions(line))),
+)
 
 const list: Command = {
   name: 'topics',
@@ -31,16 +42,11 @@ const list: Command = {
   }),
 }
 
-const publish: Command = {
+const publish = commandOf(PUBLISH_RECORD, ON_ANY_TOPIC, {
   name: 'topic publish',
-  summary: 'publish a record',
   parameters: ['TOPIC', 'VALUE'],
-  flags: {
-    ...VALUE_FLAGS,
-    key: { value: 'KEY', help: 'records with the same key go to one partition and keep their order' },
-    ...HEADER_FLAGS,
-    ...CLIENT_FLAGS,
-  },
+  names: { headers: 'header' },
+  flags: VALUE_FLAGS,
   examples: [
     [`troupe topic publish orders '{"id":7}' --json-value --key customer-9`, 'an object'],
     ['troupe topic publish orders - < order.txt', 'the text from standard input'],
@@ -49,17 +55,13 @@ const publish: Command = {
     `Prints partition and offset when a majority has the record on disk (or as the durability of the cluster says). An
 existing topic keeps its options; a new one has 8 partitions and keeps records for 7 days.`,
   ],
-  run: onCluster(async (client, line, terminal) => {
-    const value = await givenValue(line, 1, terminal)
-    const key = line.text('key')
-    const topic = client.topic(await topicNamed(client, line.parameter(0), callOptions(line)))
-    const options = { ...callOptions(line), ...headersOf(line), ...defined({ key }) }
-    const published = await topic.publish(value, options)
+  run: async ({ perform, subject: topic, line, terminal }) => {
+    const published = await perform({ value: await givenValue(line, 1, terminal) })
     const [{ partition, receipt }, offset] = [published, offsetOf(published)]
     const facts = { topic: topic.name, partition, offset, receipt }
     return { json: facts, text: `partition ${partition}, offset ${offset ?? 'unknown'}` }
-  }),
-}
+  },
+})
 
 const tail: Command = {
   name: 'topic tail',
@@ -96,23 +98,17 @@ const groups: Command = {
     `LAG is the number of offsets between the committed one and the end. A partition without an OWNER has no reader
 now.`,
   ],
-  run: onCluster(async (client, line) => {
-    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
+  run: ON_TOPIC.open(async (topic, line) => {
     const found = (await topic.groups(callOptions(line))).filter(({ group }) => isNamed(group))
     const heads = ['GROUP', 'PARTITION', 'COMMITTED', 'END', 'LAG', 'BEHIND', 'OWNER']
     return listing(found, `no group reads ${topic.name}`, [heads, ...found.flatMap(groupRows)])
   }),
 }
 
-const reset: Command = {
+const reset = commandOf(RESET_GROUP, ON_TOPIC, {
   name: 'topic reset',
-  summary: 'set the offsets of a consumer group',
   parameters: ['TOPIC', 'GROUP'],
-  flags: {
-    to: { value: 'POSITION', help: POSITIONS },
-    new: { help: 'accept a group that has never read the topic' },
-    ...CLIENT_FLAGS,
-  },
+  flags: { to: { value: 'POSITION', help: POSITIONS }, new: { help: 'accept a group that has never read the topic' } },
   examples: [
     ['troupe topic reset orders billing --to earliest', 'read all records again'],
     ['troupe topic reset orders billing --to 2031-12-24T18:00Z', 'read all records since then again'],
@@ -125,55 +121,45 @@ const reset: Command = {
     `Fails with CONFLICT while the group has members: end them first. An unknown group is refused if the topic has
 others, because its name is probably misspelt.`,
   ],
-  run: onCluster(async (client, line) => {
-    const group = line.parameter(1)
+  run: async ({ perform, subject: topic, input: { group }, line }) => {
     const to = positionOf(line, 'to')
     if (to === undefined) throw line.wrong(`'topic reset' needs --to: ${POSITIONS}`)
-    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
     const known = (await topic.groups(callOptions(line))).map((each) => each.group).filter(isNamed)
     if (known.length > 0 && !known.includes(group) && !line.has('new')) {
       throw invalidArgument(
         `${unknownName(`${topic.name} has no group`, group, known)} (add --new to begin a new group)`,
       )
     }
-    await topic.reset(group, to, callOptions(line))
+    await perform({ to })
     const [found] = (await topic.groups(callOptions(line))).filter((each) => each.group === group)
     const text = `${group} continues at ${found?.partitions.map(offsetText).join(', ')}`
     return { json: { topic: topic.name, ...found }, text }
-  }),
-}
+  },
+})
 
-const deleteGroup: Command = {
+const deleteGroup = commandOf(DELETE_GROUP, ON_TOPIC, {
   name: 'topic delete-group',
-  summary: 'delete a consumer group with its offsets',
   parameters: ['TOPIC', 'GROUP'],
-  flags: { force: { help: 'delete it even if it has members; their subscriptions end with CLOSED' }, ...CLIENT_FLAGS },
   examples: [['troupe topic delete-group orders billing', 'a later subscription begins a new group of this name']],
   notes: ['Fails with CONFLICT while the group has members, unless --force is given.'],
-  run: onCluster(async (client, line) => {
-    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
-    const group = line.parameter(1)
-    const existed = await topic.deleteGroup(group, { ...callOptions(line), force: line.has('force') })
-    const json = { topic: topic.name, group, existed }
-    if (existed) return { json, text: 'deleted' }
+  run: async ({ perform, subject: topic, input: { group } }) => {
+    const json = { topic: topic.name, group, existed: await perform() }
+    if (json.existed) return { json, text: 'deleted' }
     return { json, note: `${topic.name} has no group '${group}'`, exitCode: EXIT.failed }
-  }),
-}
+  },
+})
 
-const remove: Command = {
+const remove = commandOf(DELETE_TOPIC, ON_TOPIC, {
   name: 'topic delete',
-  summary: 'delete a topic with its records',
   parameters: ['TOPIC'],
-  flags: { yes: { help: 'confirm the deletion (required)' }, ...CLIENT_FLAGS },
+  ...CONFIRMED,
   examples: [['troupe topic delete orders --yes', 'with its options and consumer groups']],
   notes: ['Fails with CONFLICT while a consumer group has members: end them first.'],
-  run: onCluster(async (client, line) => {
-    if (!line.has('yes')) throw line.wrong(`'topic delete' cannot be undone: confirm it with --yes`)
-    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
-    await topic.delete(callOptions(line))
+  run: async ({ perform, subject: topic }) => {
+    await perform()
     return { json: { topic: topic.name }, text: 'deleted' }
-  }),
-}
+  },
+})
 
 export const TOPIC_COMMANDS: readonly Command[] = [list, publish, tail, groups, reset, deleteGroup, remove]
 

@@ -7,7 +7,7 @@ import type { HandlerContext, Worker } from '../../../../api/message/worker/hand
 import { defined, nearestName } from '../../../../base/argument.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { aborted } from '../../../../call/aborts.ts'
-import { queueNamed } from '../../../server/service/dataset.ts'
+import { queueNamed } from '../../../operation/dataset.ts'
 import { childEnvironment, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'

@@ -1,6 +1,7 @@
 /** `troupe bench`: measures a running cluster from one client. */
 
 import { defineMap, type TroupeMap } from '../../../../api/data/map/map.ts'
+import { allEnded } from '../../../../call/steps.ts'
 import { onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
@@ -21,10 +22,7 @@ const KEYS_AT_ONCE = 50
 
 /** Calls `change` for each key. After a failure, no call is still under way. */
 async function forEachKey(change: (key: string) => Promise<unknown>): Promise<void> {
-  for (let at = 0; at < KEYS.length; at += KEYS_AT_ONCE) {
-    const ended = await Promise.allSettled(KEYS.slice(at, at + KEYS_AT_ONCE).map(change))
-    for (const each of ended) if (each.status === 'rejected') throw each.reason
-  }
+  for (let at = 0; at < KEYS.length; at += KEYS_AT_ONCE) await allEnded(KEYS.slice(at, at + KEYS_AT_ONCE).map(change))
 }
 
 class BenchMap {
@@ -61,13 +59,14 @@ export const BENCH_COMMAND: Command = {
   flags: {
     workload: { value: 'NAME,…', help: `any of: ${WORKLOADS.join(', ')}; default all` },
     inflight: { value: 'N,…', help: 'concurrent operations; default 1,64,256' },
-    seconds: { value: 'N', help: 'duration of each measurement, after one second of warm-up; default 5' },
+    duration: { value: 'DURATION', help: 'how long each measurement takes, after one second of warm-up; default 5s' },
+    seconds: { value: 'N', help: 'the former form of --duration', isCommon: true },
     'value-bytes': { value: 'N', help: 'size of the values; default 256' },
     ...UNTIMED_FLAGS,
   },
   examples: [
     ['troupe bench', 'all workloads, with 1, 64 and 256 concurrent operations'],
-    ['troupe bench --workload map.set --inflight 64 --seconds 10', 'one measurement'],
+    ['troupe bench --workload map.set --inflight 64 --duration 10s', 'one measurement'],
     ['troupe bench --json', 'one JSON document per line'],
   ],
   notes: [
@@ -80,7 +79,7 @@ export const BENCH_COMMAND: Command = {
 async function* bench(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const workloads = workloadsOf(line)
   const inflights = line.counts('inflight', 1) ?? [1, 64, 256]
-  const seconds = line.count('seconds', 1) ?? 5
+  const seconds = line.count('seconds', 1) ?? (line.milliseconds('duration') ?? 5000) / 1000
   const map = new BenchMap(client, line.count('value-bytes') ?? 256)
   const signal = terminal.interruption()
   try {

@@ -121,24 +121,23 @@ function answers(dial: Dial, address: string, timeout: number): Promise<boolean>
   return Promise.race([asked().catch(() => false), sleep(timeout, false)])
 }
 
-function findings(
-  { status, nodes }: Observation,
-  problems: ReturnType<typeof diagnose>,
-  layout: Layout,
-): readonly string[] {
+function findings({ status, nodes }: Observation, problems: readonly Found[], layout: Layout): readonly string[] {
   const up = status.members.filter(({ state }) => state === 'up').length
   const names = status.members.filter(({ state }) => state === 'starting').map(({ node }) => node)
   const starting = names.length === 0 ? '' : `; starting: ${names.join(', ')}`
-  const described = problems.map(({ code, severity, message }) => {
-    const text = layout.wrap(message, Math.max(20, layout.width - 2)).join('\n  ')
-    return `${severity === 'error' ? 'ERROR' : 'WARNING'} ${code}\n  ${text}`
-  })
   return [
     `cluster ${status.cluster}: ${up} of ${status.members.length} nodes up${starting}`,
     ...(status.backup === undefined ? [] : [lastBackup(status.backup)]),
     `\n${layout.fitted([HEADS, ...nodes.map(rowOf)]).join('\n')}\n`,
-    ...(problems.length === 0 ? ['no problems found'] : described),
+    ...problemLines(problems, layout),
   ]
+}
+
+export function problemLines(problems: readonly Found[], layout: Layout): readonly string[] {
+  if (problems.length === 0) return ['no problems found']
+  return problems.map(({ code, severity, message }) =>
+    [`${severity.toUpperCase()} ${code}`, ...layout.wrap(message, Math.max(20, layout.width - 2))].join('\n  '),
+  )
 }
 
 function lastBackup({ last, target }: BackupStatus): string {

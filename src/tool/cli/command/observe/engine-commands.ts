@@ -6,10 +6,10 @@ import { askEach, type Figures, lagOf } from '../../../../api/runtime/engine-mea
 import { messageOf } from '../../../../base/error.ts'
 import type { CallOptions, GroupLag, NamedQueueStats } from '../../../../contract/contract.ts'
 import type { Ability, EngineProfile } from '../../../../contract/convention/profile.ts'
+import { definitionOf } from '../../../operation/dataset.ts'
 import { diagnoseEngine } from '../../../server/diagnosis/engine.ts'
 import { counted, type Found } from '../../../server/diagnosis/problems.ts'
 import { findRunProblems } from '../../../server/diagnosis/workflows.ts'
-import { definitionOf } from '../../../server/service/dataset.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
 import { callOptions } from '../../client/client-command.ts'
 import type { Client, Terminal } from '../../line/command.ts'
@@ -18,6 +18,7 @@ import { EXIT } from '../../line/failure.ts'
 import type { Result } from '../../line/result.ts'
 import { columns, type Layout, loadLayout } from '../../terminal/layout.ts'
 import { elapsed } from '../../terminal/text.ts'
+import { problemLines } from './doctor-command.ts'
 import { queueLines, showPages } from './top-command.ts'
 
 /** A client, and the description of its engine. */
@@ -79,14 +80,8 @@ export async function engineDoctor(on: OnEngine, line: CommandLine, terminal: Te
     check('runs of workflows', 'workflows', () => findRunProblems(client.workflows, call)),
   ])
   const problems = [...diagnoseEngine(health, { queues, locks, names, runs }), ...groupProblems(groups), ...failures]
-  const text = async (): Promise<readonly string[]> => {
-    const layout = await loadLayout(terminal.width)
-    const described = problems.map(({ code, severity, message }) =>
-      [`${severity.toUpperCase()} ${code}`, ...layout.wrap(message, Math.max(20, layout.width - 2))].join('\n  '),
-    )
-    const head = `engine ${engine.name}: checked ${checked.join(', ')}\n`
-    return [head, ...(problems.length === 0 ? ['no problems found'] : described)]
-  }
+  const head = `engine ${engine.name}: checked ${checked.join(', ')}\n`
+  const text = async () => [head, ...problemLines(problems, await loadLayout(terminal.width))]
   return { json: { problems, nodes: [], checked }, text, exitCode: problems.length === 0 ? EXIT.done : EXIT.failed }
 }
 

@@ -1,6 +1,7 @@
 /** Measures throughput and latency with closed-loop workers: each waits for an answer before its next request. */
 
 import { performance } from 'node:perf_hooks'
+import { allEnded } from '../../../../call/steps.ts'
 
 export interface Measurement {
   readonly system: string
@@ -62,7 +63,6 @@ async function runWorkers(
       started = answered
     }
   }
-  const ended = await Promise.allSettled(Array.from({ length: inflight }, (_, worker) => work(worker)))
-  for (const each of ended) if (each.status === 'rejected') throw each.reason
+  await allEnded(Array.from({ length: inflight }, (_, worker) => work(worker)))
   return { latencies, elapsedMs: performance.now() - begin }
 }

@@ -1,16 +1,25 @@
 /** `troupe trace` and `traces`: show the steps of a request in all programs and nodes. */
 
 import { TroupeError } from '../../../../base/error.ts'
+import { LIST_TRACES } from '../../../operation/cluster.ts'
 import type { TraceReader } from '../../../telemetry/trace-reader.ts'
 import { addressesOf, CLIENT_FLAGS, callOptions, clientOptions } from '../../client/client-command.ts'
-import type { Command, Terminal } from '../../line/command.ts'
+import { commandOf, type Target } from '../../client/operation-command.ts'
+import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { closing, type Results } from '../../line/result.ts'
+import { closing } from '../../line/result.ts'
 import { loadLayout } from '../../terminal/layout.ts'
 import { elapsed, visible } from '../../terminal/text.ts'
 import { waterfall } from './waterfall.ts'
 
 const KEEPS = `Nodes with the option http keep the traces of the last minutes; those of 'troupe dev' have it.`
+
+const ON_TRACES: Target<TraceReader> = {
+  open: (use) => (line, terminal) => {
+    const open = async () => terminal.openTraces(await addressesOf(line, terminal), clientOptions(line, terminal))
+    return closing(open, (reader) => use(reader, line, terminal))
+  },
+}
 
 const trace: Command = {
   name: 'trace',
@@ -22,56 +31,39 @@ const trace: Command = {
     ['troupe trace 4bf92f --json | jq .spans', 'with all attributes'],
   ],
   notes: [`Each line is a span, below the one that caused it. ${KEEPS}`],
-  run: (line, terminal) =>
-    withTraces(line, terminal, async (traces) => {
-      const found = await traces.find(await wholeId(traces, line), callOptions(line))
-      if (found.spans.length === 0) throw unknownTrace(line.parameter(0))
-      return { json: found, text: async () => waterfall(found, await loadLayout(terminal.width)).map(visible) }
-    }),
+  run: ON_TRACES.open(async (traces, line, terminal) => {
+    const found = await traces.find(await wholeId(traces, line), callOptions(line))
+    if (found.spans.length === 0) throw unknownTrace(line.parameter(0))
+    return { json: found, text: async () => waterfall(found, await loadLayout(terminal.width)).map(visible) }
+  }),
 }
 
-const traces: Command = {
+const traces = commandOf(LIST_TRACES, ON_TRACES, {
   name: 'traces',
-  summary: 'list the newest traces',
   parameters: ['[WORD…]'],
-  flags: {
-    failed: { help: 'only traces with a failure' },
-    slow: { value: 'DURATION', help: 'only traces that took at least this long' },
-    limit: { value: 'N', help: 'the most traces to list; default 20' },
-    ...CLIENT_FLAGS,
-  },
+  names: { minDuration: 'slow' },
+  flags: { limit: { value: 'N', help: 'the most traces to list; default 20' } },
   examples: [
     ['troupe traces --failed', 'the last failures'],
     ['troupe traces orders --slow 1s', "slow ones with 'orders' in a name"],
   ],
   notes: [KEEPS],
-  run: (line, terminal) =>
-    withTraces(line, terminal, async (reader) => {
-      const filter = {
-        text: line.parameters(0).join(' '),
-        failed: line.has('failed'),
-        minDurationMs: line.milliseconds('slow') ?? 0,
-        limit: line.count('limit', 1) ?? 20,
-      }
-      const { items } = await reader.list(filter, callOptions(line))
-      const rows = items.map(({ traceId, start, durationUs, hasFailed, spans, name }) => [
-        traceId.slice(0, 12),
-        new Date(start).toISOString().slice(11, 23),
-        elapsed(durationUs / 1000),
-        hasFailed ? 'failed' : 'ok',
-        String(spans),
-        name,
-      ])
-      const table = [['TRACE', 'AT (UTC)', 'TOOK', 'END', 'SPANS', 'NAME'], ...rows]
-      return { jsonLines: items, text: async () => (await loadLayout(terminal.width)).fitted(table).join('\n') }
-    }),
-}
+  run: async ({ perform, line, terminal }) => {
+    const { items } = await perform({ text: line.parameters(0).join(' '), limit: line.count('limit', 1) ?? 20 })
+    const rows = items.map(({ traceId, start, durationUs, hasFailed, spans, name }) => [
+      traceId.slice(0, 12),
+      new Date(start).toISOString().slice(11, 23),
+      elapsed(durationUs / 1000),
+      hasFailed ? 'failed' : 'ok',
+      String(spans),
+      name,
+    ])
+    const table = [['TRACE', 'AT (UTC)', 'TOOK', 'END', 'SPANS', 'NAME'], ...rows]
+    return { jsonLines: items, text: async () => (await loadLayout(terminal.width)).fitted(table).join('\n') }
+  },
+})
 
 export const TRACE_COMMANDS: readonly Command[] = [trace, traces]
-
-function withTraces(line: CommandLine, terminal: Terminal, use: (reader: TraceReader) => Results): Results {
-  return closing(async () => terminal.openTraces(await addressesOf(line, terminal), clientOptions(line, terminal)), use)
-}
 
 async function wholeId(reader: TraceReader, line: CommandLine): Promise<string> {
   const id = line.parameter(0).toLowerCase()

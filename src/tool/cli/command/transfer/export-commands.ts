@@ -6,17 +6,20 @@ import type { InspectedQueueMessage } from '../../../../api/message/queue/inspec
 import { defined, LATEST_MS } from '../../../../base/argument.ts'
 import { LARGE_HEADER, PARENT_HEADER } from '../../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { KIND } from '../../../operation/dataset.ts'
+import { PREFIX } from '../../../operation/maps.ts'
 import { peekListed } from '../../../server/service/messages.ts'
 import { isPartOfRuns } from '../../../server/workflow/data.ts'
-import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
-import { KIND_FLAG, knownTopic } from '../../client/dataset.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import { emptyMapNote, meantMap } from '../../client/map-name.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
+import { flagsOf } from '../../line/option-flag.ts'
 import { progressReporter } from '../../line/progress.ts'
 import type { Result } from '../../line/result.ts'
 import { json } from '../../terminal/text.ts'
 import { withQueue } from '../message/queue-commands.ts'
+import { ON_TOPIC } from '../message/topic-commands.ts'
 import { CsvTable } from './format/csv-writer.ts'
 import { type ExportedRecord, exportedRecord, notCarried, type RecordFields } from './format/record-line.ts'
 import { timedScan } from './timed-scan.ts'
@@ -52,7 +55,7 @@ const exportMap: Command = {
   name: 'export map',
   summary: 'print the entries of a map as JSON Lines or CSV',
   parameters: ['MAP'],
-  flags: { prefix: { value: 'TEXT', help: 'only keys that begin with this' }, ...KIND_FLAG, ...EXPORT_FLAGS },
+  flags: { ...flagsOf({ prefix: PREFIX, kind: KIND }), ...EXPORT_FLAGS },
   examples: [
     ['troupe export map users > users.jsonl', 'one line per key, such as {"key":"ann","value":{"age":7}}'],
     ['troupe export map users | jq .value.age', 'for other tools'],
@@ -134,8 +137,7 @@ const exportTopic: Command = {
     CSV_NOTE,
     MOMENT_NOTE,
   ],
-  run: onCluster(async function* (client, line, terminal) {
-    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
+  run: ON_TOPIC.open(async function* (topic, line, terminal) {
     const partitions = await topic.partitions(callOptions(line))
     async function* records(): AsyncGenerator<Found> {
       for (const { partition, first, end } of partitions) {

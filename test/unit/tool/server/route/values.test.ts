@@ -106,7 +106,7 @@ test.each([
 })
 
 test.each<[string, unknown, string]>([
-  ...['0', 'NaN', '-1', '5s', '1798662000000', ''].map((ttl): [string, unknown, string] => [
+  ...['0', 'NaN', '-1', '5x', '1798662000000', ''].map((ttl): [string, unknown, string] => [
     `PUT /api/value${KEY}&ttl=${ttl}`,
     1,
     'milliseconds from 1',

@@ -6,9 +6,10 @@ import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../../../../../base/limit.ts'
 import type { WallMillis } from '../../../../../base/time.ts'
 import { ValueCodec } from '../../../../../base/value/codec.ts'
+import { readTime } from '../../../../operation/time-field.ts'
 import type { JsonValue } from '../../../../server/schema/answer/basic.ts'
 import { fromJson, toJson } from '../../../../server/schema/json-value.ts'
-import { type CommandLine, readTime } from '../../../line/command-line.ts'
+import type { CommandLine } from '../../../line/command-line.ts'
 
 const CODEC = new ValueCodec()
 const PLAIN_HINT = 'with --plain or --key, each object is a value as a whole'

@@ -1,27 +1,40 @@
-/** Finds the dataset that a request names. */
+/** Finds the dataset that a request or a command names. */
 
-import type { MapKind } from '../../../api/data/map/catalogue.ts'
-import { MAP_KINDS } from '../../../api/data/map/map-kind.ts'
-import { placeOf } from '../../../api/data/name.ts'
-import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
-import { defineTopic, type TopicDefinition, type TroupeTopic } from '../../../api/message/topic.ts'
-import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { CallOptions, NamedTopic, Published } from '../../../contract/contract.ts'
-import { choice, type Field, flag, text } from '../schema/field.ts'
+import type { MapKind } from '../../api/data/map/catalogue.ts'
+import { MAP_KINDS } from '../../api/data/map/map-kind.ts'
+import { placeOf } from '../../api/data/name.ts'
+import { defineQueue, type QueueDefinition } from '../../api/message/queue.ts'
+import { defineTopic, type TopicDefinition, type TroupeTopic } from '../../api/message/topic.ts'
+import type { Troupe } from '../../api/runtime/troupe.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { CallOptions, NamedTopic, Published } from '../../contract/contract.ts'
+import { type Field, flag, optionalChoice, text, texts } from './field.ts'
 
-export const PAYLOADS: ReturnType<typeof flag> = flag('Whether to show values, headers and errors of the application.')
+export const PAYLOADS: Field<boolean> = flag('Whether to show values, headers and errors of the application.')
 
-export const MAP: ReturnType<typeof text> = text(
+export const MAP: Field<string> = text(
   'The name of the map. If several maps have it, add `@` and the placement or sharding.',
 )
-export const QUEUE: ReturnType<typeof text> = text('The name of the queue, with `@` and its placement if it has one.')
-export const TOPIC: ReturnType<typeof text> = text('The name of the topic, with `@` and its placement if it has one.')
+export const QUEUE: Field<string> = text('The name of the queue, with `@` and its placement if it has one.')
+export const TOPIC: Field<string> = text('The name of the topic, with `@` and its placement if it has one.')
 
-const KINDS = choice('How programs define the map, if maps of several kinds have its name.', ...MAP_KINDS)
-export const KIND: Field<MapKind | undefined> = {
-  ...KINDS,
-  read: (given, ...rest) => (given === undefined ? undefined : KINDS.read(given, ...rest)),
+export const KIND: Field<MapKind | undefined> = optionalChoice(
+  `The kind of the map, if several have its name: ${MAP_KINDS.join(', ')}.`,
+  MAP_KINDS,
+  'KIND',
+)
+
+/** The headers of a message or record. */
+export const HEADERS: Field<Readonly<Record<string, string>> | undefined> = {
+  ...texts('Add a header. It can be repeated.', 'NAME=TEXT'),
+  read: (given) => {
+    const pairs = given.texts.map((pair) => {
+      const at = pair.indexOf('=')
+      if (at < 1) throw given.wrong('NAME=TEXT', pair)
+      return [pair.slice(0, at), pair.slice(at + 1)] as const
+    })
+    return pairs.length === 0 ? undefined : Object.fromEntries(pairs)
+  },
 }
 
 /** Returns a queue's definition that leaves the rules of the queue as they are. */

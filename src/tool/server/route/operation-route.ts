@@ -1,0 +1,68 @@
+/** Makes a route of an operation. */
+
+import { defined } from '../../../base/argument.ts'
+import type { Fields, ValuesOf } from '../../operation/field.ts'
+import { type Operation, type Perform, performer } from '../../operation/operation.ts'
+import type { Changed } from '../schema/answer/basic.ts'
+import type { Services } from '../service/services.ts'
+import { type Access, type BodyReader, type Call, type Route, route } from './route.ts'
+
+/** Tells how a request names the subject of an operation, and which right it needs on it. */
+export interface Target<Query extends Fields, Subject> {
+  readonly access: Access
+  readonly query: Query
+  readonly open: (services: Services, call: Call<ValuesOf<Query>, unknown>) => Subject | Promise<Subject>
+}
+
+interface Facts<Query, Body, Use, Answer> {
+  /** Sentences that follow the summary of the operation. */
+  readonly note?: string
+  /** The parameters that only the route has. */
+  readonly query?: Query
+  /** The fields of the operation that are members of the body are no parameters. */
+  readonly body?: BodyReader<Body>
+  /** Whether the audit lists each use of the route. Default: unless it only reads. */
+  readonly isAction?: boolean
+  readonly answer: (use: Use, services: Services) => Answer | Promise<Answer>
+}
+
+type Use<Query, Body, Subject, Act> = Call<Query, Body> & { readonly subject: Subject; readonly perform: Act }
+
+export function routeOf<
+  Subject,
+  Input,
+  Output,
+  More,
+  Names extends Fields,
+  Query extends Fields,
+  Answer,
+  Body = undefined,
+>(
+  operation: Operation<NoInfer<Subject>, Input, Output, More>,
+  target: Target<Names, Subject>,
+  facts: Facts<
+    Query,
+    Body,
+    Use<ValuesOf<Names> & Input & ValuesOf<Query>, Body, Subject, Perform<Input, Output, More>>,
+    Answer
+  >,
+): Route<Answer> {
+  const { note = '', body, isAction = target.access.right !== 'read', answer } = facts
+  const fields = Object.entries(operation.fields as Fields).filter(([name]) => body?.members?.has(name) !== true)
+  return route<Fields, Answer, Body>({
+    summary: `${operation.summary.replace(/^./, (letter) => letter.toUpperCase())}. ${note}`.trimEnd(),
+    access: target.access,
+    query: { ...target.query, ...Object.fromEntries(fields), ...facts.query },
+    ...defined({ body, isAction: isAction || undefined }),
+    answer: async (services, given) => {
+      const call = given as Call<ValuesOf<Names> & Input & ValuesOf<Query>, Body>
+      const subject = await target.open(services, call)
+      return answer({ ...call, subject, perform: performer(operation, subject, given.query, call.options) }, services)
+    },
+  })
+}
+
+/** The answer of an action that changes one thing, unless its operation resolves with false. */
+export async function changedOne({ perform }: { readonly perform: () => Promise<unknown> }): Promise<Changed> {
+  return { changed: (await perform()) === false ? 0 : 1 }
+}

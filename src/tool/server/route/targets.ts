@@ -1,0 +1,54 @@
+/** Finds the subjects of operations by the parameters of a request. */
+
+import type { KnownMap, MapOpener } from '../../../api/data/map/catalogue.ts'
+import { handleOf } from '../../../api/data/map/map-kind.ts'
+import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
+import type { TroupeTopic } from '../../../api/message/topic.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { defined } from '../../../base/argument.ts'
+import { existingTopic, KIND, MAP, QUEUE, queueNamed, TOPIC } from '../../operation/dataset.ts'
+import type { Field } from '../../operation/field.ts'
+import type { AnyMap } from '../../operation/maps.ts'
+import type { Kind, Right } from '../access/grant.ts'
+import { type MapCall, meantMap } from '../service/map-handle.ts'
+import type { Target } from './operation-route.ts'
+import type { Access } from './route.ts'
+
+type By<Name extends string> = Readonly<Record<Name, Field<string>>>
+type MapTarget = Target<By<'map'> & { readonly kind: typeof KIND }, AnyMap>
+
+interface MapUse extends Pick<MapCall, 'isCleared' | 'needsTtl'>, Pick<Access, 'alsoReads'> {
+  /** Default: `handleOf`. */
+  readonly open?: (opener: MapOpener, map: KnownMap) => object
+}
+
+/** For an operation whose own fields name the dataset. */
+export function onTroupe(right: Right, kind: Kind): Target<By<never>, Troupe> {
+  return { access: { right, kind, ...(kind !== 'cluster' && { name: kind }) }, query: {}, open: ({ troupe }) => troupe }
+}
+
+export function onMap(right: Right, { alsoReads, open = handleOf, ...use }: MapUse = {}): MapTarget {
+  const rights: readonly Right[] = alsoReads === true ? [right, 'read'] : [right]
+  return {
+    access: { right, kind: 'map', name: 'map', ...defined({ alsoReads }) },
+    query: { map: MAP, kind: KIND },
+    open: async (services, call) =>
+      open(services.troupe, await meantMap(services, { ...call, ...use }, ...rights)) as AnyMap,
+  }
+}
+
+export function onQueue(right: Right): Target<By<'queue'>, TroupeQueue<unknown>> {
+  return {
+    access: { right, kind: 'queue', name: 'queue' },
+    query: { queue: QUEUE },
+    open: ({ troupe }, { query }) => troupe.queue(queueNamed(query.queue)),
+  }
+}
+
+export function onTopic(right: Right): Target<By<'topic'>, TroupeTopic<unknown>> {
+  return {
+    access: { right, kind: 'topic', name: 'topic' },
+    query: { topic: TOPIC },
+    open: ({ troupe }, { query, options }) => existingTopic(troupe, query.topic, options),
+  }
+}
