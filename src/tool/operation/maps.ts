@@ -5,7 +5,7 @@ import type { TroupeMap } from '../../api/data/map/map.ts'
 import { type KindMap, settleConflict } from '../../api/data/map/map-kind.ts'
 import { TTL_LIMIT_MS } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
-import type { ReadLevel, Revision } from '../../contract/contract.ts'
+import type { Revision } from '../../contract/contract.ts'
 import { MAP } from './dataset.ts'
 import { type Field, type FieldsOf, field, flag, optionalInteger, optionalText, required, text } from './field.ts'
 import type { Method, Operation, WithValue } from './operation.ts'
@@ -20,7 +20,7 @@ type Expiring = { readonly ttl?: Millis; readonly keepTtl?: true }
 type Counting = { readonly by?: number; readonly min?: number; readonly max?: number; readonly ttl?: Millis }
 type Keys = { readonly keys: readonly string[] }
 type Entries = { readonly entries: readonly (readonly [key: string, value: unknown])[] }
-type Reading = { readonly read?: ReadLevel }
+export type Reading = { readonly read?: 'linearizable' | 'local' | { readonly maxStaleness: Millis } }
 type InContext = { readonly context?: string }
 
 export const PREFIX: Field<string | undefined> = optionalText('Only keys that begin with this.')

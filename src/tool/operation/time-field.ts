@@ -1,7 +1,7 @@
 /** The fields for durations and for points in time. */
 
 import { parseTime } from '../../base/calendar/date.ts'
-import { readDuration } from '../../base/duration.ts'
+import { durationRule, millisOf } from '../../base/duration.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { type Field, field, optionalInteger } from './field.ts'
 
@@ -15,10 +15,9 @@ export function duration(
   most: Millis = Number.MAX_SAFE_INTEGER,
 ): Field<Millis | undefined> {
   const schema = { anyOf: [optionalInteger(help, least, most).schema, { type: 'string' }] }
-  const rule = `a number of milliseconds from ${least} to ${most}, or as much with a unit, such as 10s`
-  const plain = field({ help, schema }, rule, (text) => {
-    const value = /^\d+$/.test(text) ? Number(text) : readDuration(text)
-    return value !== undefined && value >= least && value <= most ? value : undefined
+  const plain = field({ help, schema }, durationRule(least, most), (text) => {
+    const value = /^\d+$/.test(text) ? Number(text) : millisOf(text)
+    return value >= least && value <= most ? value : undefined
   })
   const typed = field(plain, 'a number with a unit, such as 500ms, 5s, 10m, 2h or 3d', (text, { wrong }) => {
     const value = parseDuration(text)
@@ -44,5 +43,6 @@ export function readTime(text: string): WallMillis | undefined {
 /** Reads a duration that a person has typed. */
 export function parseDuration(text: string): Millis | undefined {
   if (/^\d+$/.test(text)) return Number(text) === 0 || Number(text) >= LEAST_BARE_MS ? Number(text) : undefined
-  return readDuration(text)
+  const millis = millisOf(text)
+  return Number.isNaN(millis) ? undefined : millis
 }

@@ -2,8 +2,8 @@
 
 import { parseArgs } from 'node:util'
 import { defined, unknownName } from '../../../base/argument.ts'
-import type { ReadLevel } from '../../../contract/contract.ts'
 import { type Field, optionalChoice, optionalInteger, splitList } from '../../operation/field.ts'
+import type { Reading } from '../../operation/maps.ts'
 import { duration, parseDuration, time } from '../../operation/time-field.ts'
 
 /** An option of a command. */
@@ -144,11 +144,11 @@ export class CommandLine {
     return this.read(flag, time(''))
   }
 
-  readLevel(flag: string): ReadLevel | undefined {
+  readLevel(flag: string): Reading['read'] {
     const text = this.text(flag)
     if (text === undefined || text === 'linearizable' || text === 'local') return text
-    const maxStalenessMs = parseDuration(text)
-    if (maxStalenessMs !== undefined) return { maxStalenessMs }
+    const maxStaleness = parseDuration(text)
+    if (maxStaleness !== undefined) return { maxStaleness }
     throw this.wrong(`--${flag} must be 'linearizable', 'local' or the greatest age, such as 500ms, got '${text}'`)
   }
 

@@ -132,4 +132,3 @@ async function receive(services: Services, call: Receiving, member: string, end:
 function ignoreEnded(error: unknown): undefined {
   if (!isTroupeError(error, 'FENCED', 'UNREACHABLE', 'OUTCOME_UNKNOWN')) throw error
 }
-

@@ -9,7 +9,7 @@ import { definitionOf, PAYLOADS, QUEUE, queueNamed } from '../../operation/datas
 import { integer, optionalText } from '../../operation/field.ts'
 import { SEARCH_HISTORY } from '../../operation/queues.ts'
 import type { FinishedItem, QueueEventItem } from '../schema/answer/history.ts'
-import { toJson } from '../schema/json-value.ts'
+import { optionalJson } from '../schema/json-value.ts'
 import { errorItem, VALUE_LIMIT, valueItem } from '../schema/message.ts'
 import { PageBuilder } from './list.ts'
 import { routeOf } from './operation-route.ts'
@@ -78,12 +78,6 @@ function finishedItem(entry: FinishedMessage, payloads: boolean, valueLimit: num
 
 function eventItem({ time, value }: TopicRecord<StoredEvent>, payloads: boolean): QueueEventItem {
   const { progress, result, error, ...facts } = value
-  const json = (given: unknown): QueueEventItem['result'] =>
-    payloads && given !== undefined ? toJson(given) : undefined
-  return {
-    ...facts,
-    time,
-    ...defined({ progress: json(progress), result: json(result) }),
-    ...errorItem(error, payloads),
-  }
+  const values = payloads && defined({ progress: optionalJson(progress), result: optionalJson(result) })
+  return { ...facts, time, ...values, ...errorItem(error, payloads) }
 }

@@ -37,8 +37,8 @@ interface Checked<Answer> {
 
 const PUBLISHER: Target<{ readonly topic: typeof TOPIC }, Pick<TroupeTopic<unknown>, 'publish'>> = {
   ...onTopic('write'),
-  open: ({ publisher }, { query }) => ({
-    publish: (value, options = {}) => publisher.publish(query.topic, value, options),
+  open: ({ publisher }, { query, options }) => ({
+    publish: (value, how = {}) => publisher.publish(query.topic, value, how, options),
   }),
 }
 

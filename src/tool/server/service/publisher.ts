@@ -1,6 +1,5 @@
 /** Publishes records to topics that a client names. */
 
-import { type Checked, callOf } from '../../../api/data/call.ts'
 import type { PublishOptions, TopicDefinition } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
@@ -29,8 +28,9 @@ export class RecordPublisher {
     this.#clock = clock
   }
 
-  publish(name: string, value: unknown, options: Checked<PublishOptions>): Promise<Published> {
-    return this.use(name, callOf(options), (definition) => this.#troupe.topic(definition).publish(value, options))
+  /** @param call limits the search for the topic */
+  publish(name: string, value: unknown, options: PublishOptions, call: CallOptions = {}): Promise<Published> {
+    return this.use(name, call, (definition) => this.#troupe.topic(definition).publish(value, options))
   }
 
   /** Calls a function that publishes at least one record with the definition of the topic. */

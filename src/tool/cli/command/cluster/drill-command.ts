@@ -25,13 +25,13 @@ export const DRILL_COMMAND: Command = {
   parameters: ['NODE,…'],
   flags: {
     duration: { value: 'DURATION', help: 'how long the cut lasts, from 5s to 10m; default 30s' },
-    seconds: { value: 'N', help: 'the former form of --duration', isCommon: true },
     cluster: { value: 'NAME', help: "the name of the cluster; needed unless it was started by 'troupe dev'" },
     connect: CLIENT_FLAGS.connect,
     ...CREDENTIAL_FLAGS,
     json: CLIENT_FLAGS.json,
     help: CLIENT_FLAGS.help,
   },
+  formerFlags: { seconds: { value: 'N', help: 'the duration in seconds' } },
   examples: [
     ['troupe drill split n3', 'cut n3 off from the other nodes for 30 seconds'],
     ['troupe drill split n4,n5 --duration 1m', 'n4 and n5 still reach each other'],

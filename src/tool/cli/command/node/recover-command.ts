@@ -2,10 +2,9 @@
 
 import { required } from '../../../../base/assert.ts'
 import type { KeyPoint } from '../../../../base/key/key-interval.ts'
-import { type ClusterPlan, ClusterRecovery } from '../../../../native/engine/cluster/recovery/cluster-recovery.ts'
+import type { ClusterPlan } from '../../../../native/engine/cluster/recovery/cluster-recovery.ts'
 import type { WrittenKey } from '../../../../native/engine/cluster/recovery/written-keys.ts'
-import { recoverDirectory } from '../../../../native/engine/cluster/rescue/recover-directory.ts'
-import { planRecovery, type Recovery } from '../../../../native/engine/cluster/rescue/recovery-plan.ts'
+import type { Recovery } from '../../../../native/engine/cluster/rescue/recovery-plan.ts'
 import { currentOperator, newDirectoryName, withIdleDirectory } from '../../../../platform/disk/idle-directory.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
 import {
@@ -59,6 +58,8 @@ function onRunningNodes(line: CommandLine, terminal: Terminal): Results {
   const report = progressReporter(terminal, LOG_EVERY_MS)
   const open = async () => terminal.openDriver(await addressesOf(line, terminal), clientOptions(line, terminal))
   return closing(open, async function* (driver) {
+    // Load the engine only here: other commands start faster without it.
+    const { ClusterRecovery } = await import('../../../../native/engine/cluster/recovery/cluster-recovery.ts')
     const nodes = required(driver.nodes, 'the nodes of a cluster')
     const waiting = (reason: string): void => report(`waiting for ${reason}`)
     const recovery = new ClusterRecovery({ ...realPorts(), ...options, nodes, waiting })
@@ -80,6 +81,8 @@ function onDirectory(line: CommandLine): Promise<Result> {
   const stray = ['connect', 'timeout'].find((flag) => line.has(flag))
   if (stray !== undefined) throw line.wrong(`--${stray} is for running nodes: omit either it or the directory`)
   return withIdleDirectory(path, async (directory) => {
+    const { planRecovery } = await import('../../../../native/engine/cluster/rescue/recovery-plan.ts')
+    const { recoverDirectory } = await import('../../../../native/engine/cluster/rescue/recover-directory.ts')
     const plan = await planRecovery(directory)
     const accepted = line.text('without')
     if (accepted !== undefined) checkNames(line, 'without', { accepted, present: plan.others })

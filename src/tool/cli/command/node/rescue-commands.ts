@@ -1,10 +1,6 @@
 /** `troupe repair`: accepts the loss of data, by name, on the directory of a stopped node. */
 
-import {
-  type ExaminedDirectory,
-  examineDirectory,
-  giveUpDamage,
-} from '../../../../native/engine/cluster/rescue/repair-directory.ts'
+import type { ExaminedDirectory } from '../../../../native/engine/cluster/rescue/repair-directory.ts'
 import { withIdleDirectory } from '../../../../platform/disk/idle-directory.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
@@ -33,6 +29,9 @@ repair a damaged node while it runs.`,
   ],
   run: (line) =>
     withIdleDirectory(line.parameter(0), async (directory) => {
+      const { examineDirectory, giveUpDamage } = await import(
+        '../../../../native/engine/cluster/rescue/repair-directory.ts'
+      )
       const examined = await examineDirectory(directory)
       const accepted = line.text('lose')
       if (accepted !== undefined) {

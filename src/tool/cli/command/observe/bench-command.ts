@@ -60,10 +60,10 @@ export const BENCH_COMMAND: Command = {
     workload: { value: 'NAME,…', help: `any of: ${WORKLOADS.join(', ')}; default all` },
     inflight: { value: 'N,…', help: 'concurrent operations; default 1,64,256' },
     duration: { value: 'DURATION', help: 'how long each measurement takes, after one second of warm-up; default 5s' },
-    seconds: { value: 'N', help: 'the former form of --duration', isCommon: true },
     'value-bytes': { value: 'N', help: 'size of the values; default 256' },
     ...UNTIMED_FLAGS,
   },
+  formerFlags: { seconds: { value: 'N', help: 'the duration in seconds' } },
   examples: [
     ['troupe bench', 'all workloads, with 1, 64 and 256 concurrent operations'],
     ['troupe bench --workload map.set --inflight 64 --duration 10s', 'one measurement'],

@@ -109,7 +109,7 @@ test.each<[string, unknown, string]>([
   ...['0', 'NaN', '-1', '5x', '1798662000000', ''].map((ttl): [string, unknown, string] => [
     `PUT /api/value${KEY}&ttl=${ttl}`,
     1,
-    'milliseconds from 1',
+    'a duration from 1ms',
   ]),
   [`POST /api/value/touch${KEY}`, '', '`ttl` is missing'],
   [`POST /api/value/increment${KEY}&by=0.5`, '', 'an integer'],

@@ -72,7 +72,7 @@ test('`troupe rate take` fails when the key has no unit left, until `troupe rate
 test.each([
   ['map set m a 1 --ttl 0', 'at least 1ms'],
   ['map set m a 1 --ttl 60', 'a number with a unit'],
-  ['map set m a 1 --ttl 4000d', 'ten years'],
+  ['map set m a 1 --ttl 4000d', '10 years'],
   ['map touch m a', 'needs --ttl'],
   ['map increment m a --by 1.5', '--by must be an integer'],
   ['map set-many m a 1 b', "'b' has none"],

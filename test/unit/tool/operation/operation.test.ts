@@ -1,0 +1,81 @@
+/** The HTTP API and the command line read the same fields. */
+
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { FakeTerminal } from '../cli/fake-terminal.ts'
+import { TestApi } from '../server/api.ts'
+
+let api: TestApi
+let terminal: FakeTerminal
+beforeEach(async () => {
+  api = await TestApi.open()
+  terminal = new FakeTerminal()
+})
+afterEach(() => Promise.all([api.close(), terminal.troupe.close()]))
+
+const JOBS = '?queue=jobs'
+
+async function received(): Promise<{ readonly id: string; readonly receipt: string | undefined }> {
+  const { id } = await api.get('POST /api/messages', JOBS, { value: 1 })
+  const { messages } = await api.get('POST /api/receive', `${JOBS}&wait=20s&lease=5m`)
+  return { id, receipt: messages[0]?.receipt }
+}
+
+test.each(['2h', '7200000'])('a route and a command read the duration %s alike', async (given) => {
+  await api.get('PUT /api/value', `?map=m&key=k&ttl=${given}`, 1)
+  await terminal.run(`map set m k 1 --ttl ${given}`)
+  await terminal.run('map get m k --json --read 5s')
+  for (const { ttl } of [await api.get('GET /api/value', '?map=m&key=k'), JSON.parse(terminal.out.join())])
+    expect(ttl / 3_600_000).toBeCloseTo(2, 1)
+})
+
+test('a duration with a unit has the limits of its parameter', async () => {
+  await expect(api.get('POST /api/receive', `${JOBS}&wait=1m`)).rejects.toThrow('a duration from 0 to 25s')
+})
+
+test('the durations of messages, transactions and schedules in a body can have units', async () => {
+  const message = { value: 1, delay: '1h', ttl: '1d', retry: { first: '1s', most: '1m' } }
+  await api.get('POST /api/messages', JOBS, { ...message, deduplicate: { id: 'a', window: '2h' } })
+  await api.get('POST /api/messages/send', JOBS, { messages: [message] })
+  const set = [{ map: 'm', key: 'k', value: 1, ttl: '1h' }]
+  await api.get('POST /api/transaction', '', { set, send: [{ queue: 'jobs', ...message }] })
+  await api.get('PUT /api/schedule', `${JOBS}&id=s`, { time: { every: '5h' }, value: 1 })
+  expect(await api.get('GET /api/queue', JOBS)).toMatchObject({ delayed: 3, schedules: [{ rule: { every: 18e6 } }] })
+})
+
+test('the lease and the delay of a settlement can have units', async () => {
+  const { receipt } = await received()
+  await api.get('POST /api/settle', JOBS, { receipt, outcome: 'extend', lease: '10m' })
+  await api.get('POST /api/settle', JOBS, { receipt, outcome: 'retry', delay: '1h' })
+  expect(await api.get('GET /api/queue', JOBS)).toMatchObject({ delayed: 1 })
+})
+
+test.each([{ retention: '1h' }, { keep: 3_600_000 }])('a settlement with %j keeps its result', async (kept) => {
+  const { id, receipt } = await received()
+  const settlement = { receipt, outcome: 'acknowledge', result: 7, ...kept }
+  await expect(api.get('POST /api/settle', JOBS, { keep: 1, retention: 1, ...settlement })).rejects.toThrow('differ')
+  await api.get('POST /api/settle', JOBS, settlement)
+  expect(await api.get('GET /api/result', `${JOBS}&id=${id}`)).toMatchObject({ result: 7 })
+})
+
+test('the module `all` means all modules also over HTTP', async () => {
+  const setLogLevel = vi.spyOn(api.troupe.cluster, 'setLogLevel').mockResolvedValue([])
+  await api.get('PUT /api/log-level', '?module=all&level=warn')
+  expect(setLogLevel).toHaveBeenCalledWith('', 'warn', expect.anything())
+})
+
+test('a route and a command both refuse a revision of more than 64 bits', async () => {
+  expect(await api.ask(`DELETE /api/value?map=m&key=k&ifRevision=${2n ** 64n}`)).toMatchObject({ status: 400 })
+  expect(await terminal.run(`map delete m k --if-revision ${2n ** 64n}`)).toBe(2)
+})
+
+test('commas separate the states of runs also over HTTP', async () => {
+  expect(await api.get('GET /api/runs', '?state=paused,stuck')).toEqual({ items: [] })
+})
+
+test.each([
+  ['drill split n1 --duration 1h', 'at most 10m'],
+  ['bench --duration soon', 'a number with a unit'],
+])('the command `%s` reads its duration, and refuses it', async (line, message) => {
+  expect(await terminal.run(line)).toBe(2)
+  expect(terminal.errors[0]).toContain(message)
+})
