@@ -9,8 +9,9 @@ const SUBJECTS = [
   {
     name: 'open',
     about: 'How a program starts and ends, and the `Troupe` object.',
-    modules: /^(api\/runtime|entry|platform|telemetry|testing\/memory)/,
+    modules: /^(api\/runtime|platform|telemetry)/,
   },
+  { name: 'memory', about: 'The driver for tests, which keeps everything in memory.', modules: /testing\/memory/ },
   { name: 'errors', about: 'The error of each refused call.', modules: /^base\/error/ },
   {
     name: 'queues',
