@@ -1,6 +1,6 @@
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
-import { gather } from '../../src/base/collection/lists.ts'
+import { gather } from '../../src/call/gather.ts'
 import { defineQuery, defineUpdate, defineWorkflow, open } from '../../src/entry/index.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'

@@ -1,7 +1,7 @@
 /** The kinds of data that versions 0.2.0 and 0.3.0 have added, as the archives in test/fixture have them. */
 
 import { expect } from 'vitest'
-import { gather } from '../../src/base/collection/lists.ts'
+import { gather } from '../../src/call/gather.ts'
 import {
   crdt,
   defineEntity,

@@ -1,4 +1,4 @@
-/** Groups, searches and collects lists. */
+/** Groups and searches lists. */
 
 /** Appends an item to the list of its key. */
 export function appendTo<Key, Item>(lists: Map<Key, Item[]>, key: Key, item: Item): void {
@@ -12,13 +12,6 @@ export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item) =>
   const groups = new Map<Key, Item[]>()
   for (const item of items) appendTo(groups, keyOf(item), item)
   return groups
-}
-
-/** Like `Array.fromAsync`, which Node 20 lacks. */
-export async function gather<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const gathered: Item[] = []
-  for await (const item of items) gathered.push(item)
-  return gathered
 }
 
 /**

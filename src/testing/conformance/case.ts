@@ -1,8 +1,8 @@
 /** The form of a conformance case, and the checks that cases share. */
 
-import { gather } from '../../base/collection/lists.ts'
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { gather } from '../../call/gather.ts'
 import type { Change, KeyRange, ScanOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { has, type Lack, type WholeDriver, wholeDriver } from './lack.ts'

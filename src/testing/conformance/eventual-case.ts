@@ -1,7 +1,7 @@
 /** Conformance cases of eventually consistent maps: what a program sees that uses one node. */
 
-import { gather } from '../../base/collection/lists.ts'
 import type { Millis } from '../../base/time.ts'
+import { gather } from '../../call/gather.ts'
 import { standing } from '../../call/standing.ts'
 import type { EventualItem, EventualKeyChange, EventualStep, EventualWritten } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, check, checkEqual, checkRejects, relaxed, WHOLE } from './case.ts'

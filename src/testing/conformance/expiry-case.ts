@@ -1,7 +1,7 @@
 /** Conformance cases of keys that expire by themselves, and of operations that read and change a key in one step. */
 
-import { gather } from '../../base/collection/lists.ts'
 import type { Millis } from '../../base/time.ts'
+import { gather } from '../../call/gather.ts'
 import { standing } from '../../call/standing.ts'
 import type { CountOptions } from '../../contract/contract.ts'
 import { counterBytes, readCounter } from '../../contract/convention/counter.ts'

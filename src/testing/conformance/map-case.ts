@@ -1,6 +1,6 @@
 /** Conformance cases of maps and registers: single keys, conditions, scans, and how calls end. */
 
-import { gather } from '../../base/collection/lists.ts'
+import { gather } from '../../call/gather.ts'
 import type { KeyRange, StoredValue } from '../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'

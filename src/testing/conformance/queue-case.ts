@@ -1,8 +1,8 @@
 /** Conformance cases of queues: delivery, order, leases, retries, duplicates, and payloads that are sent in pieces. */
 
 import { equalBytes } from '../../base/binary/bytes.ts'
-import { gather } from '../../base/collection/lists.ts'
 import { isTroupeError } from '../../base/error.ts'
+import { gather } from '../../call/gather.ts'
 import type { DeduplicationMode, Delivery, OutgoingMessage } from '../../contract/contract.ts'
 import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
 import { eventually, LEASE_MS, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'

@@ -1,6 +1,6 @@
 /** Conformance cases of queues: flows, and waiting for results. */
 
-import { gather } from '../../base/collection/lists.ts'
+import { gather } from '../../call/gather.ts'
 import type { Delivery, EndOfChild, IfDead, InspectedMessage, OutgoingFlow } from '../../contract/contract.ts'
 import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
 import { commit, eventually, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'

@@ -1,6 +1,6 @@
 /** Conformance cases of queues: limits, operators' calls, commits with effects, and dead letters. */
 
-import { gather } from '../../base/collection/lists.ts'
+import { gather } from '../../call/gather.ts'
 import type { InspectedMessage, PeekRange, QueueRules } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, check, checkEqual, checkRejects, named, relaxed } from './case.ts'
 import { commit, eventually, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'

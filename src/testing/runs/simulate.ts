@@ -1,8 +1,8 @@
 /** The workload `runs`: random workflows under the faults of their programs. It needs no cluster, so a seed is cheap. */
 
-import { gather } from '../../base/collection/lists.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
+import { gather } from '../../call/gather.ts'
 import { MacrotaskTurn } from '../simulation/cluster/cluster.ts'
 import type { WorkloadResult } from '../simulation/run/simulate-workload.ts'
 import { withoutStacks } from '../simulation/world/stacks.ts'

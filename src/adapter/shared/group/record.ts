@@ -1,8 +1,8 @@
 /** Reads and changes the state of a consumer group where its engine keeps it. */
 
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
-import { isRetryable, type RetryPolicy, retry } from '../../../call/retry.ts'
+import { isTransient, type RetryPolicy, retry } from '../../../call/retry.ts'
 import { REAL_TIME } from '../time.ts'
 import type { GroupState } from './state.ts'
 
@@ -31,7 +31,7 @@ export interface TextStore {
 const RETRY: RetryPolicy = {
   firstMs: 20,
   longestMs: 400,
-  isTransient: (error) => isRetryable(error) || isTroupeError(error, 'OUTCOME_UNKNOWN'),
+  isTransient,
 }
 
 export class GroupRecord {

@@ -2,9 +2,9 @@
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { groupBy } from '../../../base/collection/lists.ts'
-import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
+import { isOutage } from '../../../call/retry.ts'
 import { writeConsumeRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { requestVerb } from '../route/body.ts'
@@ -15,7 +15,6 @@ import type { Begun, Notes } from './notes.ts'
 const LOST = requestVerb(OPERATION.lost, (bytes) => bytes.slice())
 const ATTEMPT_MS: Millis = 3000
 const REPORT_PAUSES: Pauses = { firstMs: 100, longestMs: 5000 }
-const TRANSIENT = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED'] as const
 
 /**
  * Tells the leaders which deliveries were lost. Each loss is forgotten once its shard has counted the attempt, or the
@@ -56,7 +55,7 @@ async function tell(lost: readonly Begun[], notes: Notes, router: Router): Promi
   } catch (error) {
     // Any other error than an outage is final, such as that of an earlier version, which cannot count the attempts.
     // `CLOSED` also gets here, but `forget` does nothing once the notes are closed.
-    const isFinal = !isTroupeError(error, ...TRANSIENT)
+    const isFinal = !isOutage(error)
     isOver = () => isFinal
   }
   lost.forEach((each, at) => {
