@@ -30,7 +30,7 @@ test.each(Object.entries(TERMS))('the source and the decisions use %s instead of
 })
 
 test('at most two classes have the same name', () => {
-  const names = sources.flatMap(({ text }) => text.match(/^(export )?(abstract )?class \w+/gm) ?? [])
+  const names = sources.flatMap(({ text }): string[] => text.match(/^(export )?(abstract )?class \w+/gm) ?? [])
   const sorted = names.map((name) => name.replace(/.* /, '')).sort()
   expect(sorted.filter((name, at) => name === sorted[at + 2])).toEqual([])
 })
