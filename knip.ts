@@ -28,6 +28,8 @@ export default {
       ],
     },
   },
+  // The site has its own packages.
+  ignore: ['site/**'],
   ignoreWorkspaces: ['tools'],
   ignoreDependencies: Object.keys(tools),
   ignoreBinaries: [

@@ -38,5 +38,6 @@ function searchableText(path: string, text: string): string {
   return sections
     .replace(/^## Next steps.*/ms, '')
     .replace(/^#+ (.*Parameters|Call Signature|Returns|Throws|Examples?)$/gm, '')
+    .replace(/^```mermaid.*?^```/gms, '')
     .replace(/^```\w+/gm, '```text')
 }
