@@ -122,12 +122,15 @@ export function defineWorkflow(
   if (!Array.isArray(errors) || errors.some((each) => typeof each !== 'function'))
     throw badArgument('errors', 'an array of classes', errors)
   if (key !== undefined) checkFunction('key', key)
+  const { retention, ...times } = checkedTimes(options)
+  // The retention keeps the name that the application has used, so that a copy of the options can replace it.
+  const kept = defined({ keep: given.keep && retention, retention: given.retention && retention })
   return {
     kind: 'workflow',
     name,
     queue: { ...startsOf(name), ...checkedValues(options) },
     code,
-    options: { ...given, ...checkedTimes(options) } as WorkflowDefinition['options'],
+    options: { ...given, ...times, ...kept } as WorkflowDefinition['options'],
   }
 }
 

@@ -46,7 +46,7 @@ function isLimit(limit: WorkflowLimit | undefined): boolean {
 export function activate(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
   const { head } = draft
   if (head?.state !== 'queued' && head?.state !== 'waiting') return
-  const { version = 1, retention = DEFAULT_KEEP_MS } = definition.options
+  const { version = 1, keep = DEFAULT_KEEP_MS, retention = keep } = definition.options
   const timeout = timeoutOf(head, definition)
   if (head.version === 0) draft.change({ version, keep: Math.max(retention, head.keep), timeout })
   else if (head.timeout === 0) draft.change({ timeout })

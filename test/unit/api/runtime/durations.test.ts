@@ -353,6 +353,11 @@ test.each(RENAMED.map(([former, name, place, values = [2000, '2s', '3s']]) => ({
   },
 )
 
+test('a copy of the options of a workflow can replace `keep`', () => {
+  const { options } = defineWorkflow('w', never, { keep: 1 })
+  expect(defineWorkflow('v', never, { ...options, keep: 2 }).options).toEqual({ keep: 2 })
+})
+
 test('the hint for an unknown option names no former name', () => {
   expect(() => defineDynamicSupervisor('a', { periodM: 1 } as never)).toThrow("did you mean 'period'?")
   expect(() => variables({ TROUPE_ELECTION_TIMEOUT_M: 1 })).toThrow("did you mean 'TROUPE_ELECTION_TIMEOUT'?")
