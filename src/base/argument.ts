@@ -1,3 +1,4 @@
+import { required } from './assert.ts'
 import { TroupeError } from './error.ts'
 import type { Millis, WallMillis } from './time.ts'
 
@@ -156,15 +157,22 @@ function editDistance(from: string, to: string): number {
   for (let row = 1; row <= from.length; row++) {
     const current = [row]
     for (let column = 1; column <= to.length; column++) {
-      const replaced = (above[column - 1] ?? 0) + (from[row - 1] === to[column - 1] ? 0 : 1)
+      const replaced = required(above[column - 1], 'a distance') + (from[row - 1] === to[column - 1] ? 0 : 1)
       const isSwap = from[row - 1] === to[column - 2] && from[row - 2] === to[column - 1]
-      const swapped = isSwap ? (twoAbove[column - 2] ?? 0) + 1 : Number.POSITIVE_INFINITY
-      current.push(Math.min(replaced, swapped, (above[column] ?? 0) + 1, (current[column - 1] ?? 0) + 1))
+      const swapped = isSwap ? required(twoAbove[column - 2], 'a distance') + 1 : Number.POSITIVE_INFINITY
+      current.push(
+        Math.min(
+          replaced,
+          swapped,
+          required(above[column], 'a distance') + 1,
+          required(current[column - 1], 'a distance') + 1,
+        ),
+      )
     }
     twoAbove = above
     above = current
   }
-  return above[to.length] ?? 0
+  return required(above[to.length], 'a distance')
 }
 
 /** Leaves out the members that are undefined, such as options that nobody gave. It is too slow for hot paths. */

@@ -3,6 +3,7 @@
  * not done. A note beside it says which later ones are done, so that the next owner of the partition skips them.
  */
 
+import { required } from '../../base/assert.ts'
 import type { GroupOffset } from './protocol/group-calls.ts'
 
 /** The most offsets between the oldest message that is not done and the newest that a worker may have. */
@@ -26,7 +27,7 @@ export class Progress {
     this.#next = offset
     const [, bits = '', tries = ''] = NOTE.exec(note) ?? []
     const bytes = Buffer.from(bits, 'base64')
-    const isSet = (at: number): boolean => ((bytes[at >> 3] ?? 0) & (1 << (at & 7))) !== 0
+    const isSet = (at: number): boolean => (required(bytes[at >> 3], 'a byte of the bits') & (1 << (at & 7))) !== 0
     const places = Array.from({ length: bytes.length * 8 }, (_, at) => at)
     this.#done = new Set(places.filter(isSet).map((at) => offset + BigInt(at)))
     const pairs = tries === '' ? [] : tries.split(',').map((pair) => pair.split('.').map(Number))
@@ -73,7 +74,7 @@ export class Progress {
     for (const done of this.#done) {
       const at = Number(done - offset)
       if (at < 0 || at >= WINDOW) continue
-      bits[at >> 3] = (bits[at >> 3] ?? 0) | (1 << (at & 7))
+      bits[at >> 3] = required(bits[at >> 3], 'a byte of the bits') | (1 << (at & 7))
       length = Math.max(length, (at >> 3) + 1)
     }
     const tries = [...this.#failures].slice(0, MOST_TRIES).map(([failed, count]) => `${failed - offset}.${count}`)

@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Msg } from '@nats-io/transport-node'
+import { required } from '../../base/assert.ts'
 import { Backoff, type Pauses } from '../../base/backoff.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
@@ -179,7 +180,7 @@ export class NatsSubscription {
       else batch.push({ topic: name, partition, ...record })
     }
     for (const [partition, records] of batches) {
-      const waited = pending === 0 ? 0 : Math.max(0, Date.now() - (records.at(-1)?.time ?? 0))
+      const waited = pending === 0 ? 0 : Math.max(0, Date.now() - required(records.at(-1), 'the last record').time)
       const lag = { records: pending, ms: waited }
       this.#batches.push({ topic: name, partition, records, lag, lost: this.#over.signal, commit: async () => {} })
     }

@@ -95,10 +95,14 @@ export class RedisTopics implements Topics {
     return Promise.all(Array.from({ length: rules.partitions }, offsetOf))
   }
 
-  async page(topic: string, [partition, from, limit]: readonly number[], signal: AbortSignal): Promise<Page> {
-    const reply = await this.run('read', topic, [partition ?? 0, from ?? 0, limit ?? 0], signal)
+  async page(
+    topic: string,
+    [partition, from, limit]: readonly [number, number, number],
+    signal: AbortSignal,
+  ): Promise<Page> {
+    const reply = await this.run('read', topic, [partition, from, limit], signal)
     const [end, waited, found] = listOf(reply)
-    const records = listOf(found).map((each) => recordOf(topic, partition ?? 0, each))
+    const records = listOf(found).map((each) => recordOf(topic, partition, each))
     const next = Number(records.at(-1)?.offset ?? -1n) + 1
     return { records, end: numberOf(end), lag: { records: Math.max(0, numberOf(end) - next), ms: numberOf(waited) } }
   }

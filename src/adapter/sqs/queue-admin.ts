@@ -113,8 +113,8 @@ export class SqsQueueAdmin implements QueueAdmin {
 
   async #count(url: string | undefined, signal: AbortSignal): Promise<Counts> {
     const found = url === undefined ? {} : await this.#catalog.attributesOf(url, Object.values(COUNTS), signal)
-    const [waiting, delayed, leased] = Object.values(COUNTS).map((name) => Number(found[name] ?? 0))
-    return { waiting: waiting ?? 0, delayed: delayed ?? 0, leased: leased ?? 0 }
+    const count = (name: keyof typeof found): number => Number(found[name] ?? 0)
+    return { waiting: count(COUNTS.waiting), delayed: count(COUNTS.delayed), leased: count(COUNTS.leased) }
   }
 
   async #urlsOf(queue: string, signal: AbortSignal): Promise<QueueUrls> {

@@ -1,5 +1,6 @@
 /** Reports crashed actors and lost messages to the people who run the program. */
 
+import { required } from '../../base/assert.ts'
 import type { Clock, Millis, Scheduler } from '../../base/time.ts'
 import type { LogReport } from '../../telemetry/log/event.ts'
 import type { Log } from '../../telemetry/log/log.ts'
@@ -121,7 +122,7 @@ export class ActorReports implements ProgramObserver {
     const { clock, scheduler, log } = this.#ports
     const { message } = report
     scheduler.at(clock.now() + PAUSE_MS, () => {
-      const repeated = this.#repeated.get(message) ?? 0
+      const repeated = required(this.#repeated.get(message), 'the count of a report')
       this.#repeated.delete(message)
       if (repeated === 0) return
       log.add({ ...report, message: `${message} (${repeated} more in ${PAUSE_MS / 1000} s)` })

@@ -1,6 +1,7 @@
 /** Checks keys and ranges of keys, and finds the end of a prefix. */
 
 import { argumentName, badArgument, invalidArgument, shown } from '../../base/argument.ts'
+import { required } from '../../base/assert.ts'
 import { TroupeError } from '../../base/error.ts'
 import { SLOT_BYTES } from '../../base/key/hash-range.ts'
 import { isDirectory, isHashRanged } from '../../base/key/ranged-name.ts'
@@ -61,7 +62,7 @@ export function isWellFormed(text: string): boolean {
 export function endOfPrefix(prefix: string): string {
   const points = Array.from(prefix)
   for (let last = points.pop(); last !== undefined; last = points.pop()) {
-    const point = last.codePointAt(0) ?? 0
+    const point = required(last.codePointAt(0), 'a code point')
     if (point === LAST_CODE_POINT) continue
     // Surrogates are no characters, so U+E000 follows U+D7FF.
     const end = points.join('') + String.fromCodePoint(point === 0xd7ff ? 0xe000 : point + 1)

@@ -1,6 +1,7 @@
 /** Reads a topic or the changes of a map from a client's position on, and tells the client when that is impossible. */
 
 import { defined } from '../../base/argument.ts'
+import { required } from '../../base/assert.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { offsetsText, readOffsets } from '../../base/event-stream.ts'
 import type { KeyRange } from '../../contract/contract.ts'
@@ -40,9 +41,11 @@ export async function followTopic(topic: FollowedTopic, client: Follower, { from
   const { lastId, signal } = client
   const partitions = await topic.partitions({ signal })
   const given = readOffsets(lastId) ?? []
-  const isKnown = given.length === partitions.length && partitions.every(({ end }, at) => (given[at] ?? 0n) <= end)
+  const isKnown =
+    given.length === partitions.length &&
+    partitions.every(({ end }, at) => required(given[at], 'a given offset') <= end)
   const offsets = partitions.map(({ first, end }, at) => {
-    const wanted = isKnown ? (given[at] ?? 0n) : from === 'earliest' ? first : end
+    const wanted: bigint = isKnown ? required(given[at], 'a given offset') : from === 'earliest' ? first : end
     return wanted < first ? first : wanted
   })
   if (!isKnown) client.reset(lastId === '' ? 'new' : 'unknown', offsetsText(offsets))

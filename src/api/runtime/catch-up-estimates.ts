@@ -1,5 +1,6 @@
 /** Estimates when consumer groups will have caught up, from how their backlogs have changed. */
 
+import { required } from '../../base/assert.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 
 /** The time over which the speed of a group is measured, unless two measurements are further apart. */
@@ -44,7 +45,7 @@ export class CatchUpEstimates {
 
   #forget(now: Millis): void {
     for (const [group, points] of this.#groups) {
-      if (now - (points.at(-1)?.at ?? 0) <= KEPT_MS) break
+      if (now - required(points.at(-1), 'a measurement').at <= KEPT_MS) break
       this.#groups.delete(group)
     }
   }

@@ -1,4 +1,7 @@
-/** Numbers are little-endian. */
+/**
+ * Numbers are little-endian. Bounds are checked once for each field, so `?? 0` after a single byte only satisfies the
+ * compiler: a call of `required` for each byte would slow every command.
+ */
 
 import { isTroupeError, TroupeError } from '../error.ts'
 import { copyBytes } from './shared-memory.ts'
@@ -326,7 +329,7 @@ export class ByteReader {
   }
 }
 
-/** Reads a signed 32-bit number. For one number, this costs less than creating a `DataView`. */
+/** Reads a signed 32-bit number, at less cost than creating a `DataView`. Bytes beyond the end count as 0. */
 export function wordAt(bytes: Uint8Array, at: number): number {
   return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24)
 }

@@ -1,5 +1,6 @@
 /** A frame is a 32-bit length followed by that many bytes: it separates the messages of a stream. */
 
+import { required } from '../assert.ts'
 import { malformed, putWord, wordAt } from './bytes.ts'
 
 export const FRAME_HEADER_BYTES = 4
@@ -77,7 +78,7 @@ export class FrameReader {
   #readHeader(chunk: Uint8Array, from: number): number {
     let at = from
     while (this.#headerFilled < this.#header.length && at < chunk.length) {
-      this.#header[this.#headerFilled++] = chunk[at++] ?? 0
+      this.#header[this.#headerFilled++] = required(chunk[at++], 'a byte of the chunk')
     }
     return at
   }

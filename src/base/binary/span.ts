@@ -1,5 +1,6 @@
 /** A span is a range of bytes in a larger buffer. Callers reuse one span object, to create no garbage. */
 
+import { required } from '../assert.ts'
 import { copyBytes } from './shared-memory.ts'
 
 export interface Span {
@@ -27,7 +28,7 @@ export function bytesIn({ bytes, start, end }: Span): Uint8Array {
 export function compareSpans(a: Span, b: Span): number {
   const at = commonLength(a, b)
   if (a.start + at === a.end || b.start + at === b.end) return a.end - a.start - (b.end - b.start)
-  return (a.bytes[a.start + at] ?? 0) - (b.bytes[b.start + at] ?? 0)
+  return required(a.bytes[a.start + at], 'a byte') - required(b.bytes[b.start + at], 'a byte')
 }
 
 /** The length of the longest common prefix. */

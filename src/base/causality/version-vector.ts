@@ -3,6 +3,7 @@
  * 2017), so a key stores nothing but its present values, and a deleted key stores nothing.
  */
 
+import { required } from '../assert.ts'
 import { type ByteReader, type ByteWriter, malformed } from '../binary/bytes.ts'
 import type { Dot } from './dot.ts'
 
@@ -30,7 +31,7 @@ export class VersionVector {
   /** Whether this change and all earlier ones of the same life (one run of a replica) were seen. */
   covers({ life, number }: Dot): boolean {
     const ranges = this.#lives.get(life)
-    return ranges !== undefined && ranges[0] === 1 && (ranges[1] ?? 0) >= number
+    return ranges !== undefined && ranges[0] === 1 && required(ranges[1], 'a bound') >= number
   }
 
   /** The highest number of a change of this life (one run of a replica) that was seen; 0 if there is none. */
@@ -78,7 +79,8 @@ export class VersionVector {
   /** Visits each range of seen changes. */
   visitRanges(visit: (life: number, from: number, to: number) => void): void {
     for (const [life, ranges] of this.#lives) {
-      for (let at = 0; at < ranges.length; at += 2) visit(life, ranges[at] ?? 0, ranges[at + 1] ?? 0)
+      for (let at = 0; at < ranges.length; at += 2)
+        visit(life, required(ranges[at], 'a bound'), required(ranges[at + 1], 'a bound'))
     }
   }
 
@@ -140,7 +142,7 @@ function placeOf(ranges: Ranges, number: number): number {
   let high = ranges.length / 2
   while (low < high) {
     const middle = (low + high) >>> 1
-    if ((ranges[middle * 2 + 1] ?? 0) < number) low = middle + 1
+    if (required(ranges[middle * 2 + 1], 'a bound') < number) low = middle + 1
     else high = middle
   }
   return low
@@ -150,7 +152,7 @@ function placeOf(ranges: Ranges, number: number): number {
 function insert(ranges: Ranges, from: number, to: number): void {
   const first = placeOf(ranges, from - 1) * 2
   let [start, end, next] = [from, to, first]
-  for (; next < ranges.length && (ranges[next] ?? 0) <= to + 1; next += 2) {
+  for (; next < ranges.length && required(ranges[next], 'a bound') <= to + 1; next += 2) {
     start = Math.min(start, ranges[next] ?? start)
     end = Math.max(end, ranges[next + 1] ?? end)
   }

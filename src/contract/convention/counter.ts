@@ -1,6 +1,7 @@
 /** The values that engines understand: counters. */
 
 import { shown } from '../../base/argument.ts'
+import { required } from '../../base/assert.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { CountOptions } from '../facet/atomics.ts'
 
@@ -31,7 +32,7 @@ export function readCounter(value: Uint8Array): number | undefined {
   if (value.length === 2) return first < FIRST_RECORD ? first : first >= 0xe0 ? first - 256 : undefined
   const form = NUMBERS[first]
   if (form?.[0] !== value.length - 2) return undefined
-  for (let at = 2; at < value.length; at++) NUMBER[at - 2] = value[at] ?? 0
+  for (let at = 2; at < value.length; at++) NUMBER[at - 2] = required(value[at], 'a byte')
   const number = form[1](VIEW)
   return Number.isSafeInteger(number) ? number : undefined
 }

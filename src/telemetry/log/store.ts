@@ -1,5 +1,6 @@
 /** Keeps the newest events of a node in memory, for the console and the terminal. */
 
+import { required } from '../../base/assert.ts'
 import type { WallMillis } from '../../base/time.ts'
 import { LOG_LEVELS, type LogEvent, type LogLevel } from './event.ts'
 
@@ -69,7 +70,7 @@ export class LogStore {
     let size = 0
     let from = this.#events.length
     while (from > 0 && this.#events.length - from < MOST_EVENTS / 2) {
-      const next = this.#sizes[from - 1] ?? 0
+      const next = required(this.#sizes[from - 1], 'the size of an event')
       if (size + next > MOST_TEXT / 2) break
       size += next
       from--

@@ -5,6 +5,7 @@
  * numbers. The version is odd while the writer gives the record to another series, so that readers skip it.
  */
 
+import { required } from '../../base/assert.ts'
 import { BUCKET_COUNT } from './buckets.ts'
 import { METRIC_LIST, type Metric } from './catalogue.ts'
 
@@ -107,12 +108,17 @@ export function* readMeters(memory: SharedArrayBuffer): Generator<Sample> {
 function sampleOf(bytes: Uint8Array): Sample | undefined {
   const head = new Int32Array(bytes.buffer, 0, HEAD_BYTES / 4)
   const metric = METRIC_LIST[head[METRIC] ?? -1]
-  const length = head[TEXT_LENGTH] ?? 0
+  const length = required(head[TEXT_LENGTH], 'a field')
   if (metric === undefined || length === 0) return undefined
   const labels: string[] = JSON.parse(new TextDecoder().decode(bytes.subarray(HEAD_BYTES, HEAD_BYTES + length)))
   const numbers = new Float64Array(bytes.buffer, NUMBERS_AT * 8)
-  if (metric.type !== 'histogram') return { metric, labels, value: numbers[0] ?? 0 }
-  return { metric, labels, value: numbers[SUM] ?? 0, buckets: Array.from(numbers.subarray(0, BUCKET_COUNT)) }
+  if (metric.type !== 'histogram') return { metric, labels, value: required(numbers[0], 'a field') }
+  return {
+    metric,
+    labels,
+    value: required(numbers[SUM], 'a field'),
+    buckets: Array.from(numbers.subarray(0, BUCKET_COUNT)),
+  }
 }
 
 /** Returns the labels as JSON. If they are too long together, each label keeps its beginning. */

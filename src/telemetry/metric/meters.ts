@@ -3,6 +3,7 @@
  * series.
  */
 
+import { required } from '../../base/assert.ts'
 import type { Millis } from '../../base/time.ts'
 import { bucketOf } from './buckets.ts'
 import { METRIC_LIST, METRICS, type MetricName } from './catalogue.ts'
@@ -39,7 +40,7 @@ export class Meter {
   }
 
   add(amount = 1): void {
-    this.#numbers[this.#at] = (this.#numbers[this.#at] ?? 0) + amount
+    this.#numbers[this.#at] = required(this.#numbers[this.#at], 'a series') + amount
   }
 
   set(value: number): void {
@@ -50,8 +51,8 @@ export class Meter {
   record(duration: Millis, count = 1): void {
     const bucket = this.#at + bucketOf(duration)
     const sum = this.#at + SUM_OFFSET
-    this.#numbers[bucket] = (this.#numbers[bucket] ?? 0) + count
-    this.#numbers[sum] = (this.#numbers[sum] ?? 0) + (duration * count) / 1000
+    this.#numbers[bucket] = required(this.#numbers[bucket], 'a series') + count
+    this.#numbers[sum] = required(this.#numbers[sum], 'a series') + (duration * count) / 1000
   }
 }
 

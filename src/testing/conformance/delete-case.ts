@@ -1,5 +1,6 @@
 /** Conformance cases of deleting queues and topics, and of using their names again. */
 
+import { required } from '../../base/assert.ts'
 import { standing } from '../../call/standing.ts'
 import type { ScheduleRule } from '../../contract/contract.ts'
 import {
@@ -90,7 +91,7 @@ export const MAP_DELETES: readonly Case[] = casesOf({
     checkEqual(await maps.clear(context.name, {}), 0, 'deleted keys of an empty map')
     await checkRejects(maps.set(context.name, 'k1', bytes('2'), { ifRevision: written[1]?.revision ?? 1n }), 'CONFLICT')
     const { revision } = await maps.set(context.name, 'k1', bytes('2'), { ifRevision: 0n })
-    check(revision > (written[1]?.revision ?? 0n), 'a revision must not be used twice')
+    check(revision > required(written[1], 'the second write').revision, 'a revision must not be used twice')
     checkEqual(await scanKeys(context), ['k1'], 'keys of the new map')
   },
   async 'a watch sees the deletion of each key of a cleared map, and later writes'(context) {

@@ -1,5 +1,6 @@
 /** Conformance cases of maps and registers: single keys, conditions, scans, and how calls end. */
 
+import { required } from '../../base/assert.ts'
 import { gather } from '../../call/gather.ts'
 import type { KeyRange, StoredValue } from '../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
@@ -42,7 +43,7 @@ export const RECORD_CASES: readonly Case[] = casesOf({
       revisions.push((await driver.maps.set(map, 'a', bytes(`${round}`), {})).revision)
       revisions.push((await driver.maps.delete(map, 'a', {})).revision)
     }
-    const grow = revisions.every((revision, at) => at === 0 || revision > (revisions[at - 1] ?? 0n))
+    const grow = revisions.every((revision, at) => at === 0 || revision > required(revisions[at - 1], 'a revision'))
     check(grow, `revisions must grow: ${revisions.join(' ')}`)
   },
   async 'a value can contain any byte, and an empty value is not an absent key'(context) {
@@ -128,7 +129,7 @@ export const CONDITION_CASES: readonly Case[] = casesOf({
     const revisions = (await Promise.all(calls)).map(({ revision }) => revision)
     checkEqual((await present(context, 'a')).value, bytes('49'), 'value')
     check(
-      revisions.every((revision, at) => at === 0 || revision > (revisions[at - 1] ?? 0n)),
+      revisions.every((revision, at) => at === 0 || revision > required(revisions[at - 1], 'a revision')),
       'revisions must grow in the order of the calls',
     )
   },

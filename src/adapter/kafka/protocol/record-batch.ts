@@ -1,6 +1,7 @@
 /** Writes and reads record batches: the format, version 2, in which Kafka sends and stores records. */
 
 import { Reader, readRecord } from '@platformatic/kafka'
+import { required } from '../../../base/assert.ts'
 import { malformed } from '../../../base/binary/bytes.ts'
 import { crc32c } from '../../../base/binary/crc.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
@@ -89,7 +90,7 @@ export function sizeOfRecord({ key, value, headers }: Omit<KafkaRecord, 'time'>)
 /** Writes a batch into one buffer. The client allocates a buffer for each field, which takes more than twice as long. */
 export function writeBatch(records: readonly KafkaRecord[], { producer, epoch, first }: Sequence): Buffer {
   const out = Buffer.allocUnsafe(records.reduce((size, record) => size + sizeOfRecord(record), BATCH_HEAD_BYTES))
-  const time = Math.trunc(records[0]?.time ?? 0)
+  const time = Math.trunc(required(records[0], 'the first record').time)
   let [end, newest] = [BATCH_HEAD_BYTES, time]
   for (const [offset, record] of records.entries()) {
     newest = Math.max(newest, Math.trunc(record.time))

@@ -1,5 +1,6 @@
 /** Provides maps in PostgreSQL: each entry is a row. */
 
+import { required } from '../../../base/assert.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { orAborted } from '../../../call/pause.ts'
 import type {
@@ -111,7 +112,7 @@ export class PostgresMaps implements Maps {
       return database.run<{ count: bigint }>(CLEAR, [map], signal)
     })
     this.#parts.notifier.notify(topicOf('map', map))
-    return Number(answer?.count ?? 0)
+    return Number(required(answer, 'a count').count)
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry> {

@@ -1,5 +1,6 @@
 /** Stores the items of a migration in PostgreSQL. Neighbours of the same kind share a statement. */
 
+import { required } from '../../../base/assert.ts'
 import { PARENT_HEADER } from '../../../base/binary/headers.ts'
 import { planCron } from '../../../base/calendar/cron.ts'
 import type { CallOptions, MovedItem, MovedKey, MovedMessage, MovedWindow } from '../../../contract/contract.ts'
@@ -100,7 +101,7 @@ export class Loading {
     const columns = messageColumns(messages, this.#database)
     const ids = (await this.#run<bigint>('load_messages', [queue, NEVER, ...columns])).map(({ result }) => result)
     for (const [at, { flow }] of messages.entries())
-      if (flow !== undefined) await this.#flow(queue, ids[at] ?? 0n, flow)
+      if (flow !== undefined) await this.#flow(queue, required(ids[at], 'the id of a loaded message'), flow)
     const links = messages.flatMap(({ parents }, at) => parents.map((parent) => ({ ...parent, id: ids[at] })))
     if (links.length === 0) return
     await this.#run('load_links', [

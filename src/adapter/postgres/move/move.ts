@@ -76,7 +76,8 @@ export function postgresMigration(database: Database, notifier: Pick<PostgresNot
       return row && JSON.parse(row.roster).keepMs
     },
     holds: (call) => holdsOf(database, call),
-    highest: async (call) => (await database.query<{ number: bigint }>(call, HIGHEST, []))[0]?.number ?? 0n,
+    highest: async (call) =>
+      required((await database.query<{ number: bigint }>(call, HIGHEST, []))[0], 'the highest number').number,
     load: (items, options) => new Loading(database, options).load(items),
   }
 }

@@ -1,5 +1,6 @@
 /** Provides access to single messages and dead letters in PostgreSQL. */
 
+import { required } from '../../../base/assert.ts'
 import { parseHeaders } from '../../../base/binary/headers.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type {
@@ -198,7 +199,7 @@ export class PostgresMessages implements Messages {
   async #count(queue: string, options: CallOptions, statement: Statement, values: Values): Promise<number> {
     const [row] = await this.#parts.database.query<{ count: bigint }>(options, statement, values)
     this.#notify(queue)
-    return Number(row?.count ?? 0)
+    return Number(required(row, 'a count').count)
   }
 
   #notify(queue: string): void {

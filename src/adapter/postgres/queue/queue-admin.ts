@@ -1,5 +1,6 @@
 /** Provides the state of queues in PostgreSQL, and the calls of operators. */
 
+import { required } from '../../../base/assert.ts'
 import type { Millis } from '../../../base/time.ts'
 import type {
   CallOptions,
@@ -69,7 +70,7 @@ export class PostgresQueueAdmin implements QueueAdmin {
     const [row] = await this.#parts.database.query<{ count: bigint }>(options, PURGE, [queue, what])
     this.#parts.notifier.notify(topicOf('consumers', queue))
     this.#parts.notifier.notify(topicOf('room', queue))
-    return Number(row?.count ?? 0)
+    return Number(required(row, 'a count').count)
   }
 
   async delete(queue: string, options: CallOptions): Promise<number> {

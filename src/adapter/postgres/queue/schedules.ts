@@ -3,6 +3,7 @@
  * are due, and one of the processes fires.
  */
 
+import { required } from '../../../base/assert.ts'
 import { planCron } from '../../../base/calendar/cron.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, NamedQueue, ScheduleRule, ScheduleStatus, Schedules } from '../../../contract/contract.ts'
@@ -198,7 +199,7 @@ export class PostgresSchedules implements Schedules {
 
   async #now(options: CallOptions): Promise<WallMillis> {
     const [row] = await this.#parts.database.query<{ now: WallMillis }>(options, NEXT, [])
-    return row?.now ?? 0
+    return required(row, 'the time').now
   }
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { Buffer, isUtf8 } from 'node:buffer'
+import { required } from '../../../base/assert.ts'
 
 const FIRST = 0x10fe00
 const FIRST_ESCAPED = 0x80
@@ -19,6 +20,6 @@ export function textOfBytes(bytes: Buffer): string {
 /** Returns the bytes from which `textOfBytes` makes this text. */
 export function bytesOfText(text: string): Buffer {
   if (!text.includes(LEAD)) return Buffer.from(text)
-  const bytes = Buffer.from(Array.from(text, (character) => (character.codePointAt(0) ?? 0) % 256))
+  const bytes = Buffer.from(Array.from(text, (character) => required(character.codePointAt(0), 'a code point') % 256))
   return textOfBytes(bytes) === text ? bytes : Buffer.from(text)
 }

@@ -1,5 +1,6 @@
 /** Remembers which messages of a program's actors were lost, for people and tools. It keeps no content. */
 
+import { required } from '../../../base/assert.ts'
 import type { WallMillis } from '../../../base/time.ts'
 
 /** Messages for actors that were lost for the same reason, also called dead letters. */
@@ -33,7 +34,7 @@ export class Losses {
     const kinds = this.#kinds
     const at = kinds.findIndex((kind) => kind.type === type && kind.handler === handler && kind.reason === reason)
     const [former] = kinds.splice(at < 0 ? MOST_KINDS - 1 : at, 1)
-    kinds.unshift({ type, handler, reason, count: at < 0 ? 1 : (former?.count ?? 0) + 1, lastAt })
+    kinds.unshift({ type, handler, reason, count: at < 0 ? 1 : required(former, 'a known kind').count + 1, lastAt })
   }
 
   get latest(): readonly LostMessages[] {

@@ -1,5 +1,6 @@
 /** Backs up a cluster: copies all shards as they are at one moment, and reads the copies. */
 
+import { required } from '../../../base/assert.ts'
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { dateAt } from '../../../base/calendar/date.ts'
@@ -190,7 +191,10 @@ export class Backup {
       if (drained.length > 0) await this.#refuseIntents(drained, 0, options)
       const ranges = begun
         .slice(shards)
-        .map(({ part }, at) => ({ shard: ranged[at] ?? 0, owned: readIntervals(new ByteReader(part)) }))
+        .map(({ part }, at) => ({
+          shard: required(ranged[at], 'a range shard'),
+          owned: readIntervals(new ByteReader(part)),
+        }))
       const hasNewRanges = ranged.length === 0 && this.#router.routes.ranges.length > 0
       const { cluster, sessions } = this.#router
       const { level } = sessions

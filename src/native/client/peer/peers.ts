@@ -170,7 +170,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
 
   /** Keeps the session with a program whose route is lost, until there is a new route or the time is over. */
   #await(peer: NativePeer): void {
-    this.#routes.delete(peer.route ?? 0)
+    if (peer.route !== undefined) this.#routes.delete(peer.route)
     peer.route = undefined
     peer.dropTimer = atDeadline(this.#router, this.#router.clock.now() + SILENCE_MS, () => this.#drop(peer))
   }
@@ -179,7 +179,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     if (peer.hasLeft) return
     peer.hasLeft = true
     peer.dropTimer?.cancel()
-    this.#routes.delete(peer.route ?? 0)
+    if (peer.route !== undefined) this.#routes.delete(peer.route)
     this.#peers.delete(peer.id)
     if (!this.#isOver) this.#joining.handler.left(peer)
   }

@@ -1,5 +1,6 @@
 /** Sends calls that follow each other, and differ only in their last fields, as one command. */
 
+import { required } from '../../../base/assert.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../../base/time.ts'
@@ -136,7 +137,7 @@ class Bundle<Answer> {
 
   /** Returns the writer after the last call. Drops the fields of a call that threw an error while it wrote them. */
   resume(): ByteWriter {
-    this.#writer.length = this.#start + (this.#bounds[this.#callers.length] ?? 0)
+    this.#writer.length = this.#start + required(this.#bounds[this.#callers.length], 'the end of a call')
     return this.#writer
   }
 

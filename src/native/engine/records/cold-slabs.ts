@@ -227,7 +227,7 @@ export class ColdSlabs {
     const note = this.#word(row, FIELD.note)
     const bytes = this.#notes.bytesAt(note)
     const at = this.#notes.startOf(note) + (slot >> 3)
-    bytes[at] = (bytes[at] ?? 0) & ~(1 << (slot & 7))
+    bytes[at] = required(bytes[at], 'a byte') & ~(1 << (slot & 7))
     this.#words[row + FIELD.values] = values
     if (values === this.#sparseValuesOf(row)) this.#classAt(row).sparse.push(address - slot)
     return false
@@ -249,12 +249,12 @@ export class ColdSlabs {
   chooseSparse(sizeClass: number, region: number, regions: number): Address | undefined {
     const sparse = this.#classes.get(sizeClass)?.sparse ?? []
     for (let at = sparse.length - 1, passed = 0; at >= 0; at--) {
-      const address = sparse[at] ?? 0
+      const address = required(sparse[at], 'a sparse slab')
       const row = rowOf(address)
       const isThere = this.#isSparse(row) && classOf(this.#word(row, FIELD.slotBytes)) === sizeClass
       const distance = this.#word(row, FIELD.region) - region
       if (isThere && (distance < 0 || distance >= regions) && ++passed < MOST_PASSED) continue
-      sparse[at] = sparse.at(-1) ?? 0
+      sparse[at] = required(sparse.at(-1), 'a sparse slab')
       sparse.pop()
       if (isThere) return address
     }
@@ -452,7 +452,7 @@ export class ColdSlabs {
   }
 
   #blockOf(row: number): number {
-    return this.#doubles[(row + FIELD.block) >>> 1] ?? 0
+    return required(this.#doubles[(row + FIELD.block) >>> 1], 'a block')
   }
 
   #rowAt(address: Address): number {
@@ -618,7 +618,7 @@ export class SlotCollector {
     const start = this.#starts[number] || this.#addSlab(address)
     const slot = slotOf(address)
     const at = start + (slot >> 3)
-    this.#bits[at] = (this.#bits[at] ?? 0) | (1 << (slot & 7))
+    this.#bits[at] = required(this.#bits[at], 'a byte') | (1 << (slot & 7))
   }
 
   #addSlab(value: Address): number {
@@ -657,5 +657,5 @@ export function hasBit(bits: Uint8Array, at: number): boolean {
 }
 
 export function setBit(bits: Uint8Array, at: number): void {
-  bits[at >> 3] = (bits[at >> 3] ?? 0) | (1 << (at & 7))
+  bits[at >> 3] = required(bits[at >> 3], 'a byte') | (1 << (at & 7))
 }

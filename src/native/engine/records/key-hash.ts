@@ -1,5 +1,7 @@
 /** A key hash finds a key's place in a table. Its secret prevents users from choosing keys that collide. */
 
+import { required } from '../../../base/assert.ts'
+import { wordAt } from '../../../base/binary/bytes.ts'
 import type { Span } from '../../../base/binary/span.ts'
 
 /** 64 random bits. */
@@ -64,19 +66,9 @@ function rotate(word: number, by: number): number {
   return (word << by) | (word >>> (32 - by))
 }
 
-function wordAt(bytes: Uint8Array, at: number): number {
-  return (
-    byteAt(bytes, at) | (byteAt(bytes, at + 1) << 8) | (byteAt(bytes, at + 2) << 16) | (byteAt(bytes, at + 3) << 24)
-  )
-}
-
 /** Reads the remaining bytes of a key, with its length in the highest byte. */
 function lastWord(bytes: Uint8Array, start: number, end: number): number {
   let word = 0
-  for (let at = end - 1; at >= end - ((end - start) & 3); at--) word = (word << 8) | byteAt(bytes, at)
+  for (let at = end - 1; at >= end - ((end - start) & 3); at--) word = (word << 8) | required(bytes[at], 'a byte')
   return word | ((end - start) << 24)
-}
-
-function byteAt(bytes: Uint8Array, at: number): number {
-  return bytes[at] ?? 0
 }

@@ -1,6 +1,6 @@
 /** A key index keeps the records of a memtable in the order of their keys' bytes. */
 
-import { required } from '../../../base/assert.ts'
+import { assert, required } from '../../../base/assert.ts'
 import { commonLength, compareSpans, type Span, spanOf } from '../../../base/binary/span.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 
@@ -83,7 +83,9 @@ export class KeyIndex {
     if (this.#removeArrival(record)) return
     const at = this.#leafOf(key)
     const leaf = this.#leaf(at)
-    leaf.remove(this.#slotOf(leaf, key))
+    const slot = this.#slotOf(leaf, key)
+    assert(leaf.record(slot) === record || this.#failure !== undefined, 'the index has a record under its key')
+    leaf.remove(slot)
     this.#version++
     if (leaf.count === 0 && this.#leaves.length > 1) this.#removeLeaf(at)
   }
@@ -187,7 +189,7 @@ export class KeyIndex {
     arrivals.length = 0
     if (rest.length === 0) return
     for (const rank of this.#ranksOf(rest)) {
-      const record = rest[rank - Math.floor(rank / MOST_ARRIVALS) * MOST_ARRIVALS] ?? NONE
+      const record = required(rest[rank - Math.floor(rank / MOST_ARRIVALS) * MOST_ARRIVALS], 'a record')
       const key = this.#spanOf(record)
       const at = this.#leafOf(key)
       this.#place(record, key, at, this.#slotOf(this.#leaf(at), key))
@@ -213,7 +215,7 @@ export class KeyIndex {
    */
   #ranksOf(arrivals: readonly RecordNumber[]): Float64Array {
     const ranks = new Float64Array(arrivals.length)
-    const prefix = this.#copyOf(arrivals[0] ?? NONE)
+    const prefix = this.#copyOf(required(arrivals[0], 'a record'))
     for (const record of arrivals) prefix.end = commonLength(prefix, this.#keyOf(record))
     for (const [at, record] of arrivals.entries()) {
       ranks[at] = wordOf(this.#keyOf(record), prefix.end) * MOST_ARRIVALS + at
@@ -226,7 +228,7 @@ export class KeyIndex {
     const arrivals = this.#arrivals
     const at = arrivals.lastIndexOf(record)
     if (at < 0) return false
-    arrivals[at] = arrivals[arrivals.length - 1] ?? NONE
+    arrivals[at] = required(arrivals.at(-1), 'a record')
     arrivals.pop()
     return true
   }
@@ -351,7 +353,7 @@ class Leaf {
   }
 
   abbreviation(slot: number): number {
-    return this.#words[2 * slot] ?? 0
+    return required(this.#words[2 * slot], 'an abbreviation')
   }
 
   setAbbreviation(slot: number, abbreviation: number): void {
@@ -421,7 +423,7 @@ class RootAbbreviations {
     while (low < high) {
       const middle = (low + high + 1) >>> 1
       const at = (middle * step) | 0
-      const other = this.#abbreviations[at] ?? 0
+      const other = required(this.#abbreviations[at], 'an abbreviation')
       const isAbove = other === abbreviation ? compareSpans(spanOf(lowOf(leaves, at)), key) > 0 : other > abbreviation
       if (isAbove) high = middle - 1
       else low = middle

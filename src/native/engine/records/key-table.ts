@@ -31,7 +31,7 @@ export class KeyTable<Sought extends Key = Key> {
     const { hash } = key
     const { slots, mask } = this.#segment(hash)
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
-      const record = (slots[2 * slot + 1] ?? 0) - 1
+      const record = required(slots[2 * slot + 1], 'a slot') - 1
       if (record === NONE) return NONE
       if (slots[2 * slot] === hash && this.#isOf(record, key)) return record
     }
@@ -57,7 +57,7 @@ export class KeyTable<Sought extends Key = Key> {
   guess(hash: number): RecordNumber {
     const { slots, mask } = this.#segment(hash)
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
-      const record = (slots[2 * slot + 1] ?? 0) - 1
+      const record = required(slots[2 * slot + 1], 'a slot') - 1
       if (record === NONE || slots[2 * slot] === hash) return record
     }
   }
@@ -107,10 +107,10 @@ export class KeyTable<Sought extends Key = Key> {
   /** Adds the records of a segment of this depth, each after its hash. */
   load(depth: number, pairs: Int32Array): void {
     if (pairs.length === 0) return
-    const first = (pairs[0] ?? 0) >>> 0
+    const first = required(pairs[0], 'a hash') >>> 0
     // The records are in the order of their slots. They would form long chains in a segment that has others too.
     for (let segment = this.#segment(first); segment.depth < depth; segment = this.#segment(first)) this.#grow(segment)
-    for (let at = 0; at < pairs.length; at += 2) this.add((pairs[at] ?? 0) >>> 0, pairs[at + 1] ?? NONE)
+    for (let at = 0; at < pairs.length; at += 2) this.add(required(pairs[at], 'a hash') >>> 0, pairs[at + 1] ?? NONE)
   }
 
   #grow(segment: Segment): void {
@@ -198,10 +198,10 @@ class Segment {
     const { slots, mask } = this
     let free = gap
     for (let slot = (free + 1) & mask; slots[2 * slot + 1] !== 0; slot = (slot + 1) & mask) {
-      const distance = (slot - (slots[2 * slot] ?? 0)) & mask
+      const distance = (slot - required(slots[2 * slot], 'a slot')) & mask
       if (distance < ((slot - free) & mask)) continue
-      slots[2 * free] = slots[2 * slot] ?? 0
-      slots[2 * free + 1] = slots[2 * slot + 1] ?? 0
+      slots[2 * free] = required(slots[2 * slot], 'a slot')
+      slots[2 * free + 1] = required(slots[2 * slot + 1], 'a slot')
       free = slot
     }
     slots[2 * free + 1] = 0
@@ -223,8 +223,8 @@ class Segment {
     const { slots } = this
     for (let at = 0; at < slots.length; at += 2) {
       // A removal can move another record to this slot.
-      while (slots[at + 1] !== 0 && (placeOf(slots[at] ?? 0, this.depth) & 1) === 1) {
-        high.add(slots[at] ?? 0, (slots[at + 1] ?? 0) - 1)
+      while (slots[at + 1] !== 0 && (placeOf(required(slots[at], 'a slot'), this.depth) & 1) === 1) {
+        high.add(required(slots[at], 'a slot'), required(slots[at + 1], 'a slot') - 1)
         this.#vacate(at / 2)
       }
     }
@@ -233,8 +233,8 @@ class Segment {
 
   visit(visit: (hash: number, record: RecordNumber) => void): void {
     for (let at = 0; at < this.slots.length; at += 2) {
-      const record = (this.slots[at + 1] ?? 0) - 1
-      if (record !== NONE) visit(this.slots[at] ?? 0, record)
+      const record = required(this.slots[at + 1], 'a slot') - 1
+      if (record !== NONE) visit(required(this.slots[at], 'a slot'), record)
     }
   }
 }

@@ -1,5 +1,6 @@
 /** Loads the records of several keys into the processor's cache, which takes hardly longer than loading one. */
 
+import { required } from '../../../base/assert.ts'
 import type { IndexPosition, KeyIndex } from './key-index.ts'
 import type { KeyTable } from './key-table.ts'
 import { NONE, type RecordStore } from './record-store.ts'
@@ -66,7 +67,7 @@ export class Prefetch {
     SINK[0] = this.#table.touch(hashes, count)
     let known = 0
     for (let at = 0; at < count; at++) {
-      const record = this.#table.guess((hashes[at] ?? 0) >>> 0)
+      const record = this.#table.guess(required(hashes[at], 'a hash') >>> 0)
       if (record !== NONE) FOUND[known++] = record
     }
     this.#loadRecords(known)
@@ -74,7 +75,7 @@ export class Prefetch {
 
   #loadRecords(count: number): void {
     SINK[0] = this.#records.touch(FOUND, count)
-    for (let at = 0; at < count; at++) FOUND[at] = this.#records.address(FOUND[at] ?? 0)
+    for (let at = 0; at < count; at++) FOUND[at] = this.#records.address(required(FOUND[at], 'a record'))
     SINK[0] = this.#arena.touch(FOUND, count)
   }
 }

@@ -1,6 +1,6 @@
 /** A record is the current state of one key in a memtable. Its number finds its fields in a row. */
 
-import { assert } from '../../../base/assert.ts'
+import { assert, required } from '../../../base/assert.ts'
 import type { ColdStore } from './cold-store.ts'
 import { Rows } from './rows.ts'
 import type { Address } from './slab.ts'
@@ -55,16 +55,16 @@ export function packRecord(
 
 /** The size of the key and the value of a packed record; {@link ABSENT} if it has no value, or is newer than `revision`. */
 export function packedLength(words: Int32Array, at: number, revision: number): number {
-  const high = words[at + FIELD.high] ?? 0
-  const lengths = words[at + FIELD.lengths] ?? 0
+  const high = required(words[at + FIELD.high], 'a field')
+  const lengths = required(words[at + FIELD.lengths], 'a field')
   const valueLength = (lengths >>> KEY_LOW_BITS) + ABSENT
-  const own = (high & REVISION_MASK) * WORD + ((words[at + FIELD.low] ?? 0) >>> 0)
+  const own = (high & REVISION_MASK) * WORD + (required(words[at + FIELD.low], 'a field') >>> 0)
   if (valueLength === ABSENT || own > revision) return ABSENT
   return (((high >>> KEY_SHIFT) << KEY_LOW_BITS) | (lengths & KEY_LOW_MASK)) + valueLength
 }
 
 export function packedAddress(words: Int32Array, at: number): Address {
-  return words[at + FIELD.address] ?? 0
+  return required(words[at + FIELD.address], 'a field')
 }
 
 export class RecordStore {
@@ -99,10 +99,10 @@ export class RecordStore {
     for (let record = from, to = 0; record < until; record++, to += RECORD_WORDS) {
       const { words } = this.#rows.readable(record)
       const at = this.#rows.startOf(record)
-      packed[to + FIELD.low] = words[at + FIELD.low] ?? 0
-      packed[to + FIELD.high] = (words[at + FIELD.high] ?? 0) & ~REPORTED
-      packed[to + FIELD.address] = words[at + FIELD.address] ?? 0
-      packed[to + FIELD.lengths] = words[at + FIELD.lengths] ?? 0
+      packed[to + FIELD.low] = required(words[at + FIELD.low], 'a field')
+      packed[to + FIELD.high] = required(words[at + FIELD.high], 'a field') & ~REPORTED
+      packed[to + FIELD.address] = required(words[at + FIELD.address], 'a field')
+      packed[to + FIELD.lengths] = required(words[at + FIELD.lengths], 'a field')
     }
   }
 
@@ -112,7 +112,7 @@ export class RecordStore {
       const record = this.#used++
       const { words } = this.#rows.writable(record)
       const at = this.#rows.startOf(record)
-      for (let field = 0; field < RECORD_WORDS; field++) words[at + field] = packed[from + field] ?? 0
+      for (let field = 0; field < RECORD_WORDS; field++) words[at + field] = required(packed[from + field], 'a field')
       if (packed[from + FIELD.lengths] === 0) this.#vacant.push(record)
     }
   }
@@ -126,7 +126,10 @@ export class RecordStore {
   revision(record: RecordNumber): number {
     const { words } = this.#rows.readable(record)
     const at = this.#rows.startOf(record)
-    return ((words[at + FIELD.high] ?? 0) & REVISION_MASK) * WORD + ((words[at + FIELD.low] ?? 0) >>> 0)
+    return (
+      (required(words[at + FIELD.high], 'a field') & REVISION_MASK) * WORD +
+      (required(words[at + FIELD.low], 'a field') >>> 0)
+    )
   }
 
   /** The address of the record's key. The value follows the key. */
@@ -137,8 +140,8 @@ export class RecordStore {
   keyLength(record: RecordNumber): number {
     const { words } = this.#rows.readable(record)
     const at = this.#rows.startOf(record)
-    const high = (words[at + FIELD.high] ?? 0) >>> KEY_SHIFT
-    return (high << KEY_LOW_BITS) | ((words[at + FIELD.lengths] ?? 0) & KEY_LOW_MASK)
+    const high = required(words[at + FIELD.high], 'a field') >>> KEY_SHIFT
+    return (high << KEY_LOW_BITS) | (required(words[at + FIELD.lengths], 'a field') & KEY_LOW_MASK)
   }
 
   /**
@@ -163,7 +166,7 @@ export class RecordStore {
     const { words } = this.#rows.writable(record)
     const at = this.#rows.startOf(record)
     words[at + FIELD.low] = revision - high * WORD
-    words[at + FIELD.high] = ((words[at + FIELD.high] ?? 0) & ~REVISION_MASK) | high
+    words[at + FIELD.high] = (required(words[at + FIELD.high], 'a field') & ~REVISION_MASK) | high
   }
 
   setKeyLength(record: RecordNumber, keyLength: number): void {
@@ -178,7 +181,7 @@ export class RecordStore {
     const at = this.#rows.startOf(record)
     words[at + FIELD.address] = address
     words[at + FIELD.lengths] =
-      ((words[at + FIELD.lengths] ?? 0) & KEY_LOW_MASK) | ((valueLength - ABSENT) << KEY_LOW_BITS)
+      (required(words[at + FIELD.lengths], 'a field') & KEY_LOW_MASK) | ((valueLength - ABSENT) << KEY_LOW_BITS)
   }
 
   #setBits(record: RecordNumber, field: number, mask: number, bits: number): void {

@@ -1,6 +1,6 @@
 /** Rows of numbers in pages. A copy shares the pages, and pages can leave the memory. */
 
-import { required } from '../../../base/assert.ts'
+import { assert, required } from '../../../base/assert.ts'
 import { longLivedBuffer } from '../../../base/binary/shared-memory.ts'
 import { type BlockId, type BlockShape, type ColdStore, SLAB_BYTES } from './cold-store.ts'
 
@@ -216,6 +216,7 @@ export class Rows {
   }
 
   #leave(page: Page): void {
+    assert(page.holders > 0, 'each holder leaves a page once')
     page.holders--
     if (page.holders > 0) return
     this.#freeBlock(page)

@@ -3,6 +3,7 @@
  * one *size class* share slabs.
  */
 
+import { required } from '../../../base/assert.ts'
 import type { Span } from '../../../base/binary/span.ts'
 import type { BlockShape } from './cold-store.ts'
 
@@ -104,13 +105,13 @@ export class SlotSet {
   }
 
   has(slot: number): boolean {
-    return ((this.#words[(slot / WORD_SLOTS) | 0] ?? 0) & bitOf(slot)) !== 0
+    return (required(this.#words[(slot / WORD_SLOTS) | 0], 'a word') & bitOf(slot)) !== 0
   }
 
   /** Adds a slot, which must not be in the set. */
   add(slot: number): void {
     const at = (slot / WORD_SLOTS) | 0
-    this.#words[at] = (this.#words[at] ?? 0) | bitOf(slot)
+    this.#words[at] = required(this.#words[at], 'a word') | bitOf(slot)
     if (this.#size++ === 0 || at < this.#first) this.#first = at
   }
 
@@ -118,7 +119,7 @@ export class SlotSet {
   take(): number | undefined {
     if (this.#size === 0) return undefined
     while (this.#words[this.#first] === 0) this.#first++
-    const word = this.#words[this.#first] ?? 0
+    const word = required(this.#words[this.#first], 'a word')
     const lowest = word & -word
     this.#words[this.#first] = word ^ lowest
     this.#size--

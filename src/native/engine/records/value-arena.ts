@@ -193,7 +193,7 @@ export class ValueArena {
     if (this.#cold === undefined) return sum
     let cold = 0
     for (let at = 0; at < count; at++) {
-      const address = addresses[at] ?? 0
+      const address = required(addresses[at], 'an address')
       if (this.#slabAt(address) === undefined) addresses[cold++] = address
     }
     return sum ^ this.#cold.touch(addresses, cold)
@@ -376,7 +376,7 @@ export class ValueArena {
   /** Returns a sparse slab to memory, or makes a new one. */
   #addSlab(length: number, region: number): Slab {
     const sizeClass = classOf(length)
-    const slotBytes = SLOT_BYTES[sizeClass] ?? 0
+    const slotBytes = required(SLOT_BYTES[sizeClass], 'a size class')
     const { first, count } = this.#regions.rangeOf(length, region)
     this.#cold?.adapt(this.#regions.isCramped)
     const isHurried = this.#store?.isHurried === true && !this.#regions.isCramped

@@ -6,7 +6,7 @@
  * number to programs and to other nodes. A node that relays an item replaces the number, and does not read the content.
  */
 
-import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, malformed, putWord, wordAt } from '../../../base/binary/bytes.ts'
 
 export const ITEM = {
   /** A message to the program that the item names, or from that program. */
@@ -114,12 +114,9 @@ export function writeHead(writer: ByteWriter, type: number, program: number): vo
 export function programOf(item: Uint8Array): number {
   if (item.length < ITEM_HEAD_BYTES)
     throw malformed(`a message about a program must have at least ${ITEM_HEAD_BYTES} bytes, got ${item.length}`)
-  return ((item[1] ?? 0) | ((item[2] ?? 0) << 8) | ((item[3] ?? 0) << 16) | ((item[4] ?? 0) << 24)) >>> 0
+  return wordAt(item, 1) >>> 0
 }
 
 export function renameProgram(item: Uint8Array, program: number): void {
-  item[1] = program & 255
-  item[2] = (program >>> 8) & 255
-  item[3] = (program >>> 16) & 255
-  item[4] = program >>> 24
+  putWord(item, 1, program)
 }

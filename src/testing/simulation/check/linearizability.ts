@@ -171,7 +171,7 @@ class ReachedSet {
 
   #flip(operation: number, sign: number): void {
     const word = operation >> 5
-    this.#bits[word] = (this.#bits[word] ?? 0) ^ (1 << (operation & 31))
+    this.#bits[word] = required(this.#bits[word], 'a word') ^ (1 << (operation & 31))
     const mark = Math.imul(operation + 1, 0x85ebca6b)
     this.#sum = (this.#sum + sign * Math.imul(mark ^ (mark >>> 13), 0xc2b2ae35)) | 0
   }
@@ -183,5 +183,5 @@ class ReachedSet {
 }
 
 function isAtMost(less: readonly number[], more: readonly number[]): boolean {
-  return less.every((count, row) => count <= (more[row] ?? 0))
+  return less.every((count, row) => count <= required(more[row], 'a count'))
 }

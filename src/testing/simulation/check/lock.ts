@@ -1,5 +1,6 @@
 /** Checks locks and elections: no two holders at once, and no write that a fence should have refused. */
 
+import { required } from '../../../base/assert.ts'
 import { groupBy } from '../../../base/collection/lists.ts'
 import type { Millis } from '../../../base/time.ts'
 
@@ -156,7 +157,7 @@ type GrantOf = (write: FencedRecord) => GrantRecord | undefined
 function checkFences(writes: readonly FencedRecord[], grantOf: GrantOf): string[] {
   const broken = writes.flatMap((write) => checkFence(write, grantOf(write)))
   const accepted = writes.filter(({ outcome, position }) => outcome === 'ok' && position !== undefined)
-  accepted.sort((a, b) => compare(a.position ?? 0n, b.position ?? 0n))
+  accepted.sort((a, b) => compare(required(a.position, 'a position'), required(b.position, 'a position')))
   /** The first write of each token. */
   const before: FencedRecord[] = []
   let count = 0

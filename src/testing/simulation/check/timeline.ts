@@ -48,11 +48,11 @@ export class Timeline {
   }
 
   firstChoice(): number {
-    return this.#choice(this.#next[0] ?? 0)
+    return this.#choice(required(this.#next[0], 'a link'))
   }
 
   choiceAfter(choice: number): number {
-    if (choice > 0) return this.#choice(this.#next[choice] ?? 0)
+    if (choice > 0) return this.#choice(required(this.#next[choice], 'a link'))
     return this.#spareChoice(-choice)
   }
 
@@ -100,8 +100,8 @@ export class Timeline {
   #nextSpare(row: number): number | undefined {
     const spare = this.#spares[row]?.[this.#used[row] ?? 0]
     if (spare === undefined) return undefined
-    let entry = this.#next[0] ?? 0
-    while ((entry & 1) === 1) entry = this.#next[entry] ?? 0
+    let entry = required(this.#next[0], 'a link')
+    while ((entry & 1) === 1) entry = required(this.#next[entry], 'a link')
     return entry === 0 || this.#at(spare).invokedAt <= this.#time(entry) ? spare : undefined
   }
 
@@ -134,15 +134,15 @@ export class Timeline {
   }
 
   #remove(entry: number): void {
-    const next = this.#next[entry] ?? 0
-    const previous = this.#previous[entry] ?? 0
+    const next = required(this.#next[entry], 'a link')
+    const previous = required(this.#previous[entry], 'a link')
     this.#next[previous] = next
     this.#previous[next] = previous
   }
 
   #restore(entry: number): void {
-    this.#next[this.#previous[entry] ?? 0] = entry
-    this.#previous[this.#next[entry] ?? 0] = entry
+    this.#next[required(this.#previous[entry], 'a link')] = entry
+    this.#previous[required(this.#next[entry], 'a link')] = entry
   }
 }
 

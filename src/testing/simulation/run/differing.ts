@@ -5,6 +5,7 @@
  */
 
 import { createTroupe } from '../../../api/runtime/open-troupe.ts'
+import { required } from '../../../base/assert.ts'
 import { planCron } from '../../../base/calendar/cron.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
@@ -228,7 +229,7 @@ function slotsOf({ calls, isCalm = false }: DifferingProgram): readonly Slot[] {
     if (last === undefined || last.length === CALLS_IN_SLOT || call % 4 === 0) slots.push([call])
     else last.push(call)
   }
-  const crashes = (slot: readonly number[]): boolean => !isCalm && (slot[0] ?? 0) % 1000 < CRASHES * 1000
+  const crashes = (slot: readonly number[]): boolean => !isCalm && required(slot[0], 'a call') % 1000 < CRASHES * 1000
   return [...slots.map((slot) => ({ calls: slot, crashes: crashes(slot) })), { calls: [], crashes: false }]
 }
 

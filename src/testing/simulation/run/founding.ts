@@ -3,6 +3,7 @@
  * order, pause, lose links and crash. They must form exactly one cluster.
  */
 
+import { required } from '../../../base/assert.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -73,7 +74,7 @@ class FoundingFaults {
   plan(): void {
     const { queue, nodes } = this.#cluster
     const random = this.#random
-    const spreadMs = [1, 300, 3000][random.below(3)] ?? 0
+    const spreadMs = required([1, 300, 3000][random.below(3)], 'a spread')
     const secondBatch = random.next() < 0.3 ? 0 : random.next() * (FAULTY_MS / 2)
     for (const node of nodes) {
       queue.at((random.next() < 0.5 ? 0 : secondBatch) + random.next() * spreadMs, () => {

@@ -5,6 +5,7 @@
 
 import type { MapChange, MapWatchOptions, TroupeMap } from '../../../api/data/map/map.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { required } from '../../../base/assert.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
@@ -94,7 +95,7 @@ async function burst(step: Step): Promise<void> {
   const { troupe, name } = step
   const { random, sleep } = step.context
   const key = `all/${name}`
-  const gapMs = [0, 5, 400][random.below(3)] ?? 0
+  const gapMs = required([0, 5, 400][random.below(3)], 'a gap')
   const maps = VALUE_KINDS.map((kind) => new KindMap(troupe, kind, `written-${kind}`, random.next() < 0.2))
   const values = Array.from({ length: 2 + random.below(4) }, (_, at) => (random.next() < 0.3 ? undefined : at))
   const calls = maps.map((): ReturnType<typeof attempt<{ readonly token?: string }>>[] => [])

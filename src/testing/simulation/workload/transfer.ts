@@ -6,6 +6,7 @@
 import { defineMap } from '../../../api/data/map/map.ts'
 import type { Transaction } from '../../../api/message/transaction-run.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { required } from '../../../base/assert.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ProgramContext } from '../cluster/program.ts'
 import { attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
@@ -88,7 +89,7 @@ async function read(troupe: Troupe, owner: Owner, { events, broken }: TransferLo
   const readAll = async ({ get }: Transaction): Promise<number[]> =>
     Promise.all([...ACCOUNTS, counts].map(async (map) => (await get(map, owner)) ?? 0))
   const found = await troupe.transaction('money', owner, readAll, { timeout: CALL_MS })
-  const transfers = found.pop() ?? 0
+  const transfers = required(found.pop(), 'the count of transfers')
   const sum = found.reduce((total, balance) => total + balance, 0)
   events.push({ owner, sum, transfers })
   if (sum !== 0) broken.push(`a transaction read balances of ${owner} that add up to ${sum} instead of 0`)

@@ -1,5 +1,6 @@
 /** Aligns, cuts and wraps text by its width on a terminal, where a Japanese character or an emoji takes two columns. */
 
+import { required } from '../../../base/assert.ts'
 import { visible } from './text.ts'
 
 type Rows = readonly (readonly string[])[]
@@ -41,7 +42,9 @@ export class Layout {
     }
     const indent = widths.reduce((sum, each) => sum + each + 2, 0)
     const lines = shown.flatMap((cells) => {
-      const head = cells.slice(0, -1).reduce((text, cell, at) => `${text}${this.pad(cell, widths[at] ?? 0)}  `, '')
+      const head = cells
+        .slice(0, -1)
+        .reduce((text, cell, at) => `${text}${this.pad(cell, required(widths[at], 'the width of a column'))}  `, '')
       const parts = this.wrap(cells.at(-1) ?? '', width - indent)
       return parts.map((part, at) => `${at === 0 ? head : ' '.repeat(this.widthOf(head))}${part}`.trimEnd())
     })

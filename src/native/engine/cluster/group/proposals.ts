@@ -3,7 +3,7 @@
  * answered once its entry is applied, or at its commit if the reply was foreseen.
  */
 
-import { assert } from '../../../../base/assert.ts'
+import { assert, required } from '../../../../base/assert.ts'
 import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { Ring } from '../../../../base/collection/ring.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
@@ -192,8 +192,8 @@ export function replyTo(
     if (written !== undefined && reply[0] === STATUS.ok) watches.trace(decodeCommandReply(reply).revision, written)
     const source = sources[position]
     if (source === undefined) return
-    if (reply[0] === STATUS.held) intents.keep(source, ids[position] ?? 0, reply)
-    else source.reply(ids[position] ?? 0, REPLY.answered, reply)
+    if (reply[0] === STATUS.held) intents.keep(source, required(ids[position], 'the id of a request'), reply)
+    else source.reply(required(ids[position], 'the id of a request'), REPLY.answered, reply)
   }
 }
 
@@ -204,8 +204,8 @@ export function replyAhead(waiters: Waiters, revisions: readonly number[]): void
   waiters.told = revisions
   for (let at = 0; at < revisions.length; at++) {
     FORESEEN.length = 0
-    writeOutcome(FORESEEN, { status: STATUS.ok, revision: revisions[at] ?? 0, extra: undefined })
-    waiters.sources[at]?.reply(waiters.ids[at] ?? 0, REPLY.answered, FORESEEN.bytes)
+    writeOutcome(FORESEEN, { status: STATUS.ok, revision: required(revisions[at], 'a revision'), extra: undefined })
+    waiters.sources[at]?.reply(required(waiters.ids[at], 'the id of a request'), REPLY.answered, FORESEEN.bytes)
   }
 }
 
@@ -215,7 +215,8 @@ function expectForeseen(reply: Uint8Array, revision: number | undefined): void {
 
 export function replyToAll(waiters: Waiters, status: number, bytes: Uint8Array): void {
   if (waiters.told !== undefined) return
-  for (let at = 0; at < waiters.ids.length; at++) waiters.sources[at]?.reply(waiters.ids[at] ?? 0, status, bytes)
+  for (let at = 0; at < waiters.ids.length; at++)
+    waiters.sources[at]?.reply(required(waiters.ids[at], 'the id of a request'), status, bytes)
   waiters.stages?.abandon()
 }
 

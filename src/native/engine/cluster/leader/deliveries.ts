@@ -1,5 +1,6 @@
 /** Delivers the messages of a shard's queues to consumers, each under a lease that only the shard's leader knows. */
 
+import { required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { lossRecord } from '../../../../contract/convention/message.ts'
@@ -142,7 +143,7 @@ export class Deliveries {
     readHead(new ByteReader(command), head)
     const leases = tokens.map(this.#leaseToSettle)
     if (!leases.every((lease) => lease !== undefined)) {
-      const token = tokens[leases.indexOf(undefined)] ?? 0
+      const token = required(tokens[leases.indexOf(undefined)], 'a token')
       if (!this.#awaitsClaim(source, id, bytes, token)) this.#ports.propose(source, id, refuse(command))
       return
     }

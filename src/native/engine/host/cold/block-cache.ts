@@ -1,5 +1,6 @@
 /** Keeps the blocks of cold data that a reader comes back to, so that their values need no read of their own. */
 
+import { required } from '../../../../base/assert.ts'
 import { type BlockId, SLAB_BYTES } from '../../records/cold-store.ts'
 
 /** The cache has room for one of so many blocks on the disk. That holds a region of a shard with a third of all blocks. */
@@ -72,7 +73,7 @@ export class BlockCache {
   /** Notes a read of a block that is not in the cache. Returns whether the block should enter it. */
   isWanted(block: BlockId): boolean {
     const at = 2 * (Math.imul(block, 0x9e3779b1) >>> (32 - SEEN_BITS))
-    const isAgain = this.#seen[at] === block && this.#reads - (this.#seen[at + 1] ?? 0) < this.#capacity
+    const isAgain = this.#seen[at] === block && this.#reads - required(this.#seen[at + 1], 'a read') < this.#capacity
     this.#seen[at] = block
     this.#seen[at + 1] = ++this.#reads
     return isAgain && this.#credit >= SLAB_BYTES

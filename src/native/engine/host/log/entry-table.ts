@@ -1,6 +1,6 @@
 /** The index of one group's entries in memory, stored as rows of numbers rather than as an object for each entry. */
 
-import { assert } from '../../../../base/assert.ts'
+import { assert, required } from '../../../../base/assert.ts'
 import { RowQueue } from '../../../../base/collection/row-queue.ts'
 import type { LogIndex, Term } from '../../protocol/core.ts'
 import { Terms } from '../../protocol/raft/terms.ts'
@@ -149,7 +149,7 @@ class CachedPayloads {
 
   /** Returns a payload as a view; undefined if it is not in memory. */
   view(index: LogIndex, size: number): Uint8Array | undefined {
-    return this.#slabOf(index)?.view(this.#starts[index - this.#first] ?? 0, size)
+    return this.#slabOf(index)?.view(required(this.#starts[index - this.#first], 'the start of a payload'), size)
   }
 
   has(index: LogIndex): boolean {

@@ -1,5 +1,6 @@
 /** Keeps payloads of the log in memory. */
 
+import { required } from '../../../../base/assert.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { isLocal } from '../local-log.ts'
@@ -121,7 +122,7 @@ class PayloadQueue {
 
   #evictOldest(): boolean {
     const table = this.#groups[this.#oldest]?.table
-    const index = this.#indexes[this.#oldest] ?? 0
+    const index = required(this.#indexes[this.#oldest], 'a cached entry')
     if (!table?.has(index) || !table.isCached(index)) return true
     if (!this.isOver() || table.segment(index) === 0) return false
     table.evictPayload(index)

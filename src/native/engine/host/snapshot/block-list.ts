@@ -2,6 +2,7 @@
 
 import { required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, equalBytes, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { binarySearch } from '../../../../base/collection/lists.ts'
 import type { TroupeError } from '../../../../base/error.ts'
 import { blockFrameBytes, encodeBlock } from '../../machine/shard/snapshot.ts'
 import { blocksName, classOfKept, type KeptBlock, offsetOf, writeChecksums } from '../cold/blocks.ts'
@@ -97,12 +98,7 @@ export class WholeSnapshot {
       return { block, from, until: block.at + added }
     })
     const inserted = this.#inserted
-    let next = 0
-    for (let high = inserted.length; next < high; ) {
-      const middle = (next + high) >>> 1
-      if ((inserted[middle]?.from ?? 0) <= offset) next = middle + 1
-      else high = middle
-    }
+    const next = binarySearch(inserted.length, (at) => required(inserted[at], 'a block').from > offset)
     const last = inserted[next - 1]
     if (last !== undefined && offset < last.until) {
       const part = this.#frameOf(last.block).subarray(offset - last.from, offset - last.from + into.length)

@@ -1,5 +1,6 @@
 /** The change log keeps the most recent changes of a shard's maps, for watches. */
 
+import { assert, required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, NO_BYTES, viewOf } from '../../../../base/binary/bytes.ts'
 import { longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
 import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
@@ -41,8 +42,8 @@ const ENCODER = new TextEncoder()
  */
 export class ChangeLog implements Changes {
   readonly #limits: MachineLimits
-  readonly #segments: Segment[] = [new Segment()]
-  #newest: Segment = this.#segments[0] ?? new Segment()
+  #newest: Segment = new Segment()
+  readonly #segments: Segment[] = [this.#newest]
   #mostSegments = UNREAD_SEGMENTS
   readonly #forgotten: ForgottenChanges
   /** The newest revision of the shard, which need not have changed a map. */
@@ -93,6 +94,7 @@ export class ChangeLog implements Changes {
 
   /** Sets the newest revision of the shard, even if no key of a map changed at that revision. */
   reached(revision: number): void {
+    assert(revision >= this.#through, 'the revision of a shard never goes back')
     this.#through = revision
   }
 
@@ -169,8 +171,7 @@ export class ChangeLog implements Changes {
       return
     let spare: Segment | undefined
     while (this.#isCrowded(length)) {
-      spare = this.#segments.shift()
-      if (spare === undefined) break
+      spare = required(this.#segments.shift(), 'the oldest segment')
       this.#forgotten.add(spare.newestByMap())
       spare.clear(2 * (bytes / SEGMENTS))
     }
@@ -247,7 +248,7 @@ class Segment {
   }
 
   mapOf(at: number): string {
-    return this.#maps[at] ?? ''
+    return required(this.#maps[at], 'the map of a change')
   }
 
   visited(at: number): VisitedChange {

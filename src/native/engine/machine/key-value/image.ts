@@ -3,7 +3,7 @@
  * Loading an image hashes no key, and copies no such value. All numbers are little-endian.
  */
 
-import { assert } from '../../../../base/assert.ts'
+import { assert, required } from '../../../../base/assert.ts'
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { NO_EXPIRY } from '../../../format/command/key.ts'
 import { bitsBytesOf, hasBit, type SavedSlab, SlotCollector, setBit } from '../../records/cold-slabs.ts'
@@ -144,12 +144,12 @@ export class ImageWriter {
     const records = this.#count
     let count = 0
     for (let at = 0; at < pairs.length; at += 2) {
-      const record = (pairs[at + 1] ?? 0) - first
+      const record = required(pairs[at + 1], 'a pair') - first
       if (record >= records) continue
-      words[count] = pairs[at] ?? 0
+      words[count] = required(pairs[at], 'a pair')
       words[count + 1] = record
       // Avoid a branch: the processor cannot predict which slots of a hash table are free.
-      count += 2 * (((present[(record + 1) >> 3] ?? 0) >> ((record + 1) & 7)) & 1)
+      count += 2 * ((required(present[(record + 1) >> 3], 'a byte') >> ((record + 1) & 7)) & 1)
     }
     return count
   }

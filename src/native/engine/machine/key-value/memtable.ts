@@ -518,6 +518,7 @@ export class Memtable {
   #report(record: RecordNumber): void {
     if (!this.#records.isReported(record)) return
     this.#records.setReported(record, false)
+    assert(this.#reported > 0, 'each reported record was counted')
     this.#reported--
     this.#keyChanged(this.keyOf(record))
   }

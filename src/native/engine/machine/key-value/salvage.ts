@@ -1,5 +1,6 @@
 /** Lets a map go on without its damaged cold values. See docs/decisions/0099-the-only-copy-outlives-damage.md. */
 
+import { required } from '../../../../base/assert.ts'
 import { bytesIn, type Span, spanOf } from '../../../../base/binary/span.ts'
 import type { TroupeError } from '../../../../base/error.ts'
 import { SLOT_BYTES } from '../../../../base/key/hash-range.ts'
@@ -112,7 +113,7 @@ export class Salvage {
     const { records, values, table, hash } = this.#ports
     const key = spanOf(values.uncheckedHead(records.address(record), records.keyLength(record)))
     const flip = (bit: number): void => {
-      key.bytes[bit >> 3] = (key.bytes[bit >> 3] ?? 0) ^ (1 << (bit & 7))
+      key.bytes[bit >> 3] = required(key.bytes[bit >> 3], 'a byte') ^ (1 << (bit & 7))
     }
     for (let bit = 0; !table.has(hash.of(key), record); bit++) {
       if (bit === 8 * key.end) return undefined

@@ -1,5 +1,6 @@
 /** Gathers the writes of a large map, so that its table executes many of them at once. */
 
+import { required } from '../../../../base/assert.ts'
 import { copySpan, type Span } from '../../../../base/binary/span.ts'
 import type { Key } from '../../records/key.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
@@ -99,14 +100,14 @@ export class WriteBuffer {
     const until = this.#count * WRITE_WORDS
     for (let from = 0; from < until; from += MOST_PREFETCHED * WRITE_WORDS) {
       const end = Math.min(until, from + MOST_PREFETCHED * WRITE_WORDS)
-      for (let at = from; at < end; at += WRITE_WORDS) prefetch.add(words[at + FIELD.hash] ?? 0)
+      for (let at = from; at < end; at += WRITE_WORDS) prefetch.add(required(words[at + FIELD.hash], 'a field'))
       prefetch.load()
       for (let at = from; at < end; at += WRITE_WORDS) {
-        key.hash = (words[at + FIELD.hash] ?? 0) >>> 0
-        key.start = words[at + FIELD.start] ?? 0
-        key.end = value.start = words[at + FIELD.keyEnd] ?? 0
-        value.end = words[at + FIELD.end] ?? 0
-        write(key, value, this.#doubles[(at + FIELD.revision) >> 1] ?? 0)
+        key.hash = required(words[at + FIELD.hash], 'a field') >>> 0
+        key.start = required(words[at + FIELD.start], 'a field')
+        key.end = value.start = required(words[at + FIELD.keyEnd], 'a field')
+        value.end = required(words[at + FIELD.end], 'a field')
+        write(key, value, required(this.#doubles[(at + FIELD.revision) >> 1], 'a field'))
       }
     }
     this.#count = 0

@@ -1,6 +1,6 @@
 /** The leases of a shard, and what depends on them: locks, places in queues, and attached keys. */
 
-import { required } from '../../../../base/assert.ts'
+import { assert, required } from '../../../../base/assert.ts'
 import { type ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { isRanged } from '../../../../base/key/ranged-name.ts'
@@ -298,8 +298,8 @@ export class LeaseTable implements Table, LeaseView {
     this.tied.delete(id)
     this.version++
     for (const lock of [...lease.locks].sort((a, b) => numberOf(a, id) - numberOf(b, id))) {
-      const removed = this.#remove(lock, lease)
-      if (expired && removed?.held === true) this.#shutFor(lock, removed.claim.delayMs, time)
+      const { held, claim } = required(this.#remove(lock, lease), 'a claim of the lease')
+      if (expired && held) this.#shutFor(lock, claim.delayMs, time)
       this.#change(lock, time)
     }
     for (const [name, { map, key, revision }] of lease.keys) {
@@ -484,6 +484,7 @@ export class LeaseTable implements Table, LeaseView {
     if (!removed.held) this.#waiting--
     lease.locks.delete(lock)
     this.#claims--
+    assert(this.#waiting >= 0 && this.#waiting <= this.#claims, 'each claim was counted, and waits at most once')
     return removed
   }
 

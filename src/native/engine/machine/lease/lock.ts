@@ -1,5 +1,6 @@
 /** A lock: a weighted semaphore with a queue. Leases hold its permits, or wait for them. */
 
+import { assert } from '../../../../base/assert.ts'
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { encodeLockState, LOCK_STATE_LIMIT_BYTES, type LockClaim } from '../../../format/command/lease.ts'
@@ -103,6 +104,7 @@ export class Lock {
     if (held !== undefined) {
       this.#holders.delete(lease)
       this.#used -= held.permits
+      assert(this.#used >= 0, 'a holder returns only the permits that it has taken')
       return { claim: held, held: true }
     }
     const waiting = this.#waiters.get(lease)

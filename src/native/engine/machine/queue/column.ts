@@ -1,5 +1,7 @@
 /** A column of numbers that takes no memory while all slots have the default. */
 
+import { required } from '../../../../base/assert.ts'
+
 const FEWEST_ROWS = 16
 
 export class SparseColumn {
@@ -12,7 +14,7 @@ export class SparseColumn {
   }
 
   get(slot: number): number {
-    return slot < this.#values.length ? (this.#values[slot] ?? 0) : this.#usual
+    return slot < this.#values.length ? required(this.#values[slot], 'a value') : this.#usual
   }
 
   set(slot: number, value: number): void {
@@ -36,14 +38,14 @@ export class SparseBits {
 
   get(slot: number): boolean {
     const at = slot >>> 5
-    return at < this.#words.length && ((this.#words[at] ?? 0) & (1 << slot)) !== 0
+    return at < this.#words.length && (required(this.#words[at], 'a word') & (1 << slot)) !== 0
   }
 
   set(slot: number, bit: boolean): void {
     if (bit === this.get(slot)) return
     const at = slot >>> 5
     if (at >= this.#words.length) this.#words = resized(this.#words, new Int32Array(roomFor(at, this.#words.length)))
-    this.#words[at] = (this.#words[at] ?? 0) ^ (1 << slot)
+    this.#words[at] = required(this.#words[at], 'a word') ^ (1 << slot)
   }
 }
 

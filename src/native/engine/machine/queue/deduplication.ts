@@ -1,5 +1,6 @@
 /** Deduplication windows: how long the deduplication id of a message belongs to it. */
 
+import { assert, required } from '../../../../base/assert.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { moved } from '../table/calendar.ts'
@@ -76,8 +77,7 @@ export class Windows {
   /** Closes windows whose time is over, unless their message still exists or another one is to follow it. */
   advance(time: LeaderMicros, isThere: (id: number) => boolean): void {
     while (this.#due.lowest <= time) {
-      const window = this.#due.take()
-      if (window === undefined) return
+      const window = required(this.#due.take(), 'a due window')
       window.entry = undefined
       window.until = Number.POSITIVE_INFINITY
       if (window.successor === undefined && !isThere(window.id)) this.#close(window)
@@ -97,5 +97,6 @@ export class Windows {
     if (window === undefined) return
     if (window.entry !== undefined) this.#due.remove(window.entry)
     this.#windows.delete(window.deduplication)
+    assert(this.#due.size <= this.#windows.size, 'only open windows have an expiry')
   }
 }

@@ -1,3 +1,4 @@
+import { assert, required } from '../../../../base/assert.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { resized, roomFor } from './column.ts'
 
@@ -18,12 +19,12 @@ export class DueHeap {
   }
 
   get dueAt(): LeaderMicros {
-    return this.#length === 0 ? Number.POSITIVE_INFINITY : (this.#at[this.#slots[0] ?? 0] ?? 0)
+    return this.#length === 0 ? Number.POSITIVE_INFINITY : this.#timeOf(this.#slotAt(0))
   }
 
   /** Returns the slot of the message that is due first; -1 if there is none. */
   first(): number {
-    return this.#length === 0 ? -1 : (this.#slots[0] ?? -1)
+    return this.#length === 0 ? -1 : this.#slotAt(0)
   }
 
   /** Returns a copy of the slots in the heap. */
@@ -41,8 +42,7 @@ export class DueHeap {
     if (slot >= this.#at.length) this.#grow(roomFor(slot, this.#at.length))
     this.#at[slot] = at
     const from = place < 0 ? this.#length++ : place
-    this.#rise(slot, from)
-    this.#sink(slot, (this.#places[slot] ?? 1) - 1)
+    this.#sink(slot, this.#rise(slot, from))
   }
 
   #grow(capacity: number): void {
@@ -52,30 +52,30 @@ export class DueHeap {
   }
 
   #remove(slot: number, place: number): void {
+    assert(this.#slots[place] === slot, 'the heap has a message at its noted place')
     this.#places[slot] = 0
-    const last = this.#slots[--this.#length] ?? 0
-    if (last === slot) return
-    this.#rise(last, place)
-    this.#sink(last, (this.#places[last] ?? 1) - 1)
+    const last = this.#slotAt(--this.#length)
+    if (last !== slot) this.#sink(last, this.#rise(last, place))
   }
 
-  #rise(slot: number, from: number): void {
+  /** Moves the parents that are due later down. Returns the place that becomes free. */
+  #rise(slot: number, from: number): number {
     let place = from
     while (place > 0) {
-      const parent = this.#slots[(place - 1) >>> 1] ?? 0
+      const parent = this.#slotAt((place - 1) >>> 1)
       if (!this.#isBefore(slot, parent)) break
       this.#put(parent, place)
       place = (place - 1) >>> 1
     }
-    this.#put(slot, place)
+    return place
   }
 
   #sink(slot: number, from: number): void {
     let place = from
     for (let child = 2 * place + 1; child < this.#length; child = 2 * place + 1) {
       const right = child + 1
-      if (right < this.#length && this.#isBefore(this.#slots[right] ?? 0, this.#slots[child] ?? 0)) child = right
-      const below = this.#slots[child] ?? 0
+      if (right < this.#length && this.#isBefore(this.#slotAt(right), this.#slotAt(child))) child = right
+      const below = this.#slotAt(child)
       if (!this.#isBefore(below, slot)) break
       this.#put(below, place)
       place = child
@@ -88,9 +88,17 @@ export class DueHeap {
     this.#places[slot] = place + 1
   }
 
+  #slotAt(place: number): number {
+    return required(this.#slots[place], 'a place of the heap')
+  }
+
+  #timeOf(slot: number): LeaderMicros {
+    return required(this.#at[slot], 'a due time')
+  }
+
   #isBefore(a: number, b: number): boolean {
-    const atA = this.#at[a] ?? 0
-    const atB = this.#at[b] ?? 0
+    const atA = this.#timeOf(a)
+    const atB = this.#timeOf(b)
     return atA < atB || (atA === atB && this.#idOf(a) < this.#idOf(b))
   }
 }

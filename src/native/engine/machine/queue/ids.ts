@@ -1,5 +1,8 @@
 /** A sorted list of message ids, each with the slot of its message. */
 
+import { required } from '../../../../base/assert.ts'
+import { resized } from './column.ts'
+
 const CHUNK = 512
 const FIRST_CHUNK = 16
 
@@ -30,7 +33,7 @@ export class IdList {
     const chunk = this.#chunks[this.#chunkOf(id)]
     if (chunk === undefined) return -1
     const at = lowerBound(chunk, id)
-    return at < chunk.end && chunk.ids[at] === id ? (chunk.slots[at] ?? -1) : -1
+    return at < chunk.end && chunk.ids[at] === id ? required(chunk.slots[at], 'a slot') : -1
   }
 
   /** Returns the slot of the lowest id; -1 if the list is empty. */
@@ -44,7 +47,7 @@ export class IdList {
     let chunk = this.#chunks[position]
     if (chunk === undefined) chunk = this.#insert(0)
     else if (chunk.end === chunk.ids.length) chunk = this.#makeRoom(chunk, position, id)
-    const isLast = chunk.end === chunk.start || (chunk.ids[chunk.end - 1] ?? 0) < id
+    const isLast = chunk.end === chunk.start || required(chunk.ids[chunk.end - 1], 'an id') < id
     const at = isLast ? chunk.end : lowerBound(chunk, id)
     if (at < chunk.end) {
       chunk.ids.copyWithin(at + 1, at, chunk.end)
@@ -77,10 +80,9 @@ export class IdList {
   /** Calls `visit` with the slots of the ids above `after`, in order, until it returns false. */
   forEach(after: number, visit: (slot: number) => boolean): void {
     for (let position = this.#chunkOf(after); position < this.#chunks.length; position++) {
-      const chunk = this.#chunks[position]
-      if (chunk === undefined) return
+      const chunk = required(this.#chunks[position], 'a chunk')
       for (let at = lowerBound(chunk, after); at < chunk.end; at++) {
-        if (chunk.ids[at] !== after && !visit(chunk.slots[at] ?? -1)) return
+        if (chunk.ids[at] !== after && !visit(required(chunk.slots[at], 'a slot'))) return
       }
     }
   }
@@ -112,8 +114,8 @@ export class IdList {
 
   /** Whether the first id of the chunk at this position is at most `id`. */
   #beginsBy(position: number, id: number): boolean {
-    const chunk = this.#chunks[position]
-    return chunk !== undefined && (chunk.ids[chunk.start] ?? 0) <= id
+    const chunk = required(this.#chunks[position], 'a chunk')
+    return required(chunk.ids[chunk.start], 'an id') <= id
   }
 
   #insert(position: number): Chunk {
@@ -126,13 +128,14 @@ export class IdList {
   /** Makes room for `id` in a chunk that is used to its end. */
   #makeRoom(chunk: Chunk, position: number, id: number): Chunk {
     const { ids, slots, start, end } = chunk
-    if (start === 0 && end === CHUNK) return this.#divide(position, id)
+    if (start === 0 && end === CHUNK) return this.#divide(chunk, position, id)
     if (start === 0) {
-      grow(chunk)
+      chunk.ids = resized(ids, new Float64Array(2 * end))
+      chunk.slots = resized(slots, new Int32Array(2 * end))
       return chunk
     }
     // Most ids are added at the end and removed at the front. Begin a new chunk, because this one will soon be empty.
-    if (end === CHUNK && (ids[end - 1] ?? 0) < id && position === this.#chunks.length - 1)
+    if (end === CHUNK && required(ids[end - 1], 'an id') < id && position === this.#chunks.length - 1)
       return this.#insert(position + 1)
     ids.copyWithin(0, start, end)
     slots.copyWithin(0, start, end)
@@ -142,16 +145,15 @@ export class IdList {
   }
 
   /** Makes room for `id` in a full chunk: in a new one if the id comes last, otherwise by splitting. */
-  #divide(position: number, id: number): Chunk {
-    const chunk = this.#chunks[position]
+  #divide(chunk: Chunk, position: number, id: number): Chunk {
     const next = this.#insert(position + 1)
-    if (chunk === undefined || (chunk.ids[CHUNK - 1] ?? 0) < id) return next
+    if (required(chunk.ids[CHUNK - 1], 'an id') < id) return next
     const half = CHUNK >>> 1
     next.ids.set(chunk.ids.subarray(half))
     next.slots.set(chunk.slots.subarray(half))
     next.end = CHUNK - half
     chunk.end = half
-    return (next.ids[0] ?? 0) <= id ? next : chunk
+    return required(next.ids[0], 'an id') <= id ? next : chunk
   }
 }
 
@@ -160,21 +162,12 @@ function lowerBound(chunk: Chunk, id: number): number {
   let low = chunk.start
   let high = chunk.end
   // Look at the end first, because most ids are removed at the start and added at the end.
-  if (low < high && (chunk.ids[low] ?? 0) >= id) return low
-  if (low < high && (chunk.ids[high - 1] ?? 0) < id) return high
+  if (low < high && required(chunk.ids[low], 'an id') >= id) return low
+  if (low < high && required(chunk.ids[high - 1], 'an id') < id) return high
   while (low < high) {
     const middle = (low + high) >>> 1
-    if ((chunk.ids[middle] ?? 0) < id) low = middle + 1
+    if (required(chunk.ids[middle], 'an id') < id) low = middle + 1
     else high = middle
   }
   return low
-}
-
-function grow(chunk: Chunk): void {
-  const ids = new Float64Array(chunk.ids.length * 2)
-  const slots = new Int32Array(chunk.slots.length * 2)
-  ids.set(chunk.ids)
-  slots.set(chunk.slots)
-  chunk.ids = ids
-  chunk.slots = slots
 }

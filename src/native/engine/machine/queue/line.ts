@@ -1,5 +1,6 @@
 /** Many ordered lists of numbered items, in which most items are added at the end and removed at the start. */
 
+import { required } from '../../../../base/assert.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { Rows } from '../../records/rows.ts'
@@ -53,18 +54,18 @@ export class Lines {
 
   /** Returns the first item of a list; -1 if the list is empty. */
   first(line: number): number {
-    const head = (this.#heads[line] ?? 0) - 1
+    const head = required(this.#heads[line], 'a head') - 1
     const late = this.#late.size === 0 ? undefined : this.#late.get(line)
     if (late === undefined) return head
-    return head === -1 || late.heap.lowest < this.rankOf(head) ? (late.heap.peek() ?? -1) : head
+    return head === -1 || late.heap.lowest < this.rankOf(head) ? required(late.heap.peek(), 'a late item') : head
   }
 
   insert(line: number, item: number, rank: number): void {
     const { words, doubles } = this.items.writable(item)
     const at = this.items.startOf(item)
     doubles[(at + FIELD.rank) >>> 1] = rank
-    const head = (this.#heads[line] ?? 0) - 1
-    const tail = (this.#tails[line] ?? 0) - 1
+    const head = required(this.#heads[line], 'a head') - 1
+    const tail = required(this.#tails[line], 'a tail') - 1
     if (tail === -1 || this.rankOf(tail) <= rank) {
       words[at + FIELD.previous] = tail
       words[at + FIELD.next] = -1
@@ -83,8 +84,8 @@ export class Lines {
     if (this.#late.size > 0 && this.#removeLate(line, item)) return
     const { words } = this.items.readable(item)
     const at = this.items.startOf(item)
-    const previous = words[at + FIELD.previous] ?? -1
-    const next = words[at + FIELD.next] ?? -1
+    const previous = required(words[at + FIELD.previous], 'a link')
+    const next = required(words[at + FIELD.next], 'a link')
     if (previous === -1) this.#heads[line] = next + 1
     else this.items.setWord(previous, FIELD.next, next)
     if (next === -1) this.#tails[line] = previous + 1

@@ -1,5 +1,6 @@
 /** The messages of a queue. A slot is the number of a message's row, and its place in each column. */
 
+import { assert, required } from '../../../../base/assert.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { Rows } from '../../records/rows.ts'
@@ -282,6 +283,7 @@ export class Messages extends MessageRows {
   }
 
   #freeSlot(slot: number): void {
+    assert(this.#size > 0, 'a queue frees only the slots that it has taken')
     this.rows.setWord(slot, FIELD.address, this.#free)
     this.#free = slot
     this.#size--
@@ -318,14 +320,15 @@ class KeyNames {
         this.#counts = resized(this.#counts, new Uint32Array(roomFor(number, this.#counts.length)))
       }
     }
-    this.#counts[number] = (this.#counts[number] ?? 0) + 1
+    this.#counts[number] = required(this.#counts[number], 'the count of a key') + 1
     return number
   }
 
   /** Counts one message of this key less. Without any message, the key's number becomes free. */
   release(number: number): void {
     if (number === NO_KEY) return
-    const count = (this.#counts[number] ?? 0) - 1
+    const count = required(this.#counts[number], 'the count of a key') - 1
+    assert(count >= 0, 'a released key has a message')
     this.#counts[number] = count
     if (count > 0) return
     this.#numbers.delete(this.name(number))
@@ -334,7 +337,7 @@ class KeyNames {
   }
 
   name(number: number): string {
-    return this.#names[number] ?? ''
+    return required(this.#names[number], 'the name of a key')
   }
 
   all(): readonly string[] {
@@ -396,6 +399,7 @@ export class MemoryBodies implements BodyStore {
   delete(address: Address, length: number): void {
     this.#bytes -= length
     this.count--
+    assert(this.count >= 0 && this.#bytes >= 0, 'a deleted body was stored')
     if (this.#frozen > 0) this.#departed.push(address)
     else this.#arena.free(address)
   }
@@ -405,6 +409,7 @@ export class MemoryBodies implements BodyStore {
   }
 
   thaw(): void {
+    assert(this.#frozen > 0, 'only frozen bodies thaw')
     this.#frozen--
     if (this.#frozen > 0) return
     const departed = this.#departed

@@ -3,6 +3,7 @@
  * snapshot has it.
  */
 
+import { assert, required } from '../../../../base/assert.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
@@ -71,7 +72,7 @@ class Lanes {
   }
 
   leaveRing(key: number): void {
-    const ring = this.ring[key] ?? 0
+    const ring = required(this.ring[key], 'a lane')
     if (ring > 0) this.rings.remove(ring - 1, key)
     this.ring[key] = 0
     this.rings.setRank(key, 0)
@@ -171,7 +172,7 @@ export class DeliveryOrder {
     if (key === NO_KEY) return true
     const { heldTurn, heldLeft, left, rings } = this.#lanes
     heldTurn[key] = rings.rankOf(key)
-    heldLeft[key] = left[key] ?? 0
+    heldLeft[key] = required(left[key], 'a lane')
     this.#count(key, 1)
     this.#refresh(key)
     return true
@@ -195,8 +196,8 @@ export class DeliveryOrder {
     }
     const { ring, rings, heldTurn, left, heldLeft } = this.#lanes
     lines.insert(LANES + key, slot, this.#rankOf(slot))
-    if (ring[key] === 0) rings.setRank(key, heldTurn[key] ?? 0)
-    left[key] = heldLeft[key] ?? 0
+    if (ring[key] === 0) rings.setRank(key, required(heldTurn[key], 'a lane'))
+    left[key] = required(heldLeft[key], 'a lane')
     this.#refresh(key)
   }
 
@@ -271,6 +272,7 @@ export class DeliveryOrder {
   #take(line: number): number {
     const { lines, place } = this.#messages
     const slot = lines.first(line)
+    assert(place[slot] === PLACE.inLine, 'the list whose turn it is begins with a waiting message')
     lines.remove(line, slot)
     place[slot] = PLACE.held
     this.held++
@@ -285,7 +287,7 @@ export class DeliveryOrder {
     lanes.heldTurn[key] = turn
     lanes.leaveRing(key)
     if (this.#weights !== undefined) {
-      const left = lanes.left[key] ?? 0
+      const left = required(lanes.left[key], 'a lane')
       const leaves = left > 0 ? left - 1 : (this.#weights.get(this.#messages.keys.name(key)) ?? 1) - 1
       lanes.heldLeft[key] = left
       lanes.left[key] = leaves
@@ -297,13 +299,14 @@ export class DeliveryOrder {
 
   /** Subtracts one from the number of messages that consumers hold. */
   #countReleased(key: number): void {
+    assert(this.held > 0, 'a released message was counted as held')
     this.held--
     if (key !== NO_KEY) this.#count(key, -1)
   }
 
   #count(key: number, change: number): void {
     const { held } = this.#lanes
-    held[key] = (held[key] ?? 0) + change
+    held[key] = required(held[key], 'a lane') + change
   }
 
   /** Returns the priority whose turn it is, with a message that no rate limit holds back; -1 if there is none. */
@@ -356,7 +359,7 @@ export class DeliveryOrder {
 
   #isBlocked(key: number, first: number): boolean {
     const { held, throttled } = this.#lanes
-    const isHeld = held[key] ?? 0
+    const isHeld = required(held[key], 'a lane')
     if ((throttled.size > 0 && throttled.has(key)) || isHeld >= this.#settings.keyConcurrency) return true
     return this.#settings.order === 'key' && (isHeld > 0 || this.#messages.has(first, FLAG.delayed))
   }

@@ -1,5 +1,6 @@
 /** The rate limits of a queue and of its keys. The key `''` stands for the queue. */
 
+import { assert, required } from '../../../../base/assert.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import { RateWindow } from '../../../../base/collection/rate-window.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
@@ -37,7 +38,8 @@ export class SpentRates {
   }
 
   *windows(): Generator<readonly [key: string, until: LeaderMicros, entries: readonly number[]]> {
-    for (const [key, { entries }] of this.#windows) yield [key, this.#spent.get(key)?.priority ?? 0, [...entries]]
+    for (const [key, { entries }] of this.#windows)
+      yield [key, required(this.#spent.get(key), 'a spent rate').priority, [...entries]]
   }
 
   /** Returns the deliveries of a key. A token bucket counts as a window that is full until the bucket is. */
@@ -84,7 +86,7 @@ export class SpentRates {
   /** Forgets the keys whose deliveries no longer count. */
   advance(time: LeaderMicros): void {
     while (!this.isEmpty && this.#due.lowest <= time) {
-      const key = this.#due.take() ?? ''
+      const key = required(this.#due.take(), 'a due key')
       this.#spent.delete(key)
       this.#windows.delete(key)
     }
@@ -135,6 +137,7 @@ export class RateLimits {
     const taken = names.map((name) => [name, this.#take(name)] as const)
     return (now) => {
       for (const [name, window] of taken.splice(0)) {
+        assert(window.pending > 0, 'a counted delivery was admitted')
         window.pending--
         window.add(now, this.#periodOf(name))
       }

@@ -1,5 +1,6 @@
 /** Finds the queues of a shard by name. An empty queue takes no more memory than its settings. */
 
+import { assert, required } from '../../../../base/assert.ts'
 import { Heap } from '../../../../base/collection/heap.ts'
 import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import type { QueueTraffic } from '../../../../contract/model/measures.ts'
@@ -84,7 +85,7 @@ export class QueueRegistry {
    */
   page(after: string, limit: number): readonly (QueueState | QueueFacts)[] {
     this.#sorted ??= new SortedNames(this.#queues.keys())
-    return this.#sorted.after(after, limit).flatMap((name) => this.#queues.get(name) ?? [])
+    return this.#sorted.after(after, limit).map((name) => required(this.#queues.get(name), 'a listed queue'))
   }
 
   /** Returns a queue for reading only. */
@@ -118,8 +119,7 @@ export class QueueRegistry {
   takeDue(time: LeaderMicros): readonly QueueState[] {
     const due: QueueState[] = []
     while (this.#due.lowest <= time) {
-      const state = this.#due.take()
-      if (state === undefined) break
+      const state = required(this.#due.take(), 'a due queue')
       state.place = undefined
       due.push(state)
     }
@@ -153,7 +153,7 @@ export class QueueRegistry {
 
   #sleepOldest(time: LeaderMicros): void {
     const [state] = this.#ready
-    if (state === undefined) return
+    assert(state !== undefined, 'a queue is ready to sleep')
     this.#ready.delete(state)
     state.isReady = state.isEmpty && !state.order.rates.isUnused(time)
     if (state.isReady) this.#ready.add(state)

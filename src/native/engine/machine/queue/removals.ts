@@ -1,5 +1,6 @@
 /** Remembers which messages were removed, so that a caller that waits for one does not take it for done. */
 
+import { required } from '../../../../base/assert.ts'
 import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 
@@ -22,7 +23,9 @@ export class Removals {
   #count = 0
 
   get dueAt(): LeaderMicros {
-    return this.#queues.size === 0 ? Number.POSITIVE_INFINITY : (this.#queues.values().next().value?.until ?? 0)
+    return this.#queues.size === 0
+      ? Number.POSITIVE_INFINITY
+      : required(this.#queues.values().next().value, 'a queue').until
   }
 
   /** Whether a message that is gone was removed, or may have been. */
@@ -78,9 +81,8 @@ export class Removals {
   }
 
   #forgetOldest(): void {
-    const [oldest] = this.#queues
-    if (oldest === undefined) return
-    this.#queues.delete(oldest[0])
-    this.#count -= oldest[1].ids.length
+    const [queue, { ids }] = required(this.#queues.entries().next().value, 'the oldest queue')
+    this.#queues.delete(queue)
+    this.#count -= ids.length
   }
 }

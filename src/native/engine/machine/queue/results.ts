@@ -1,5 +1,6 @@
 /** Results of finished messages, kept for callers that ask later. */
 
+import { assert, required } from '../../../../base/assert.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { moved } from '../table/calendar.ts'
@@ -59,7 +60,7 @@ export class Results {
   }
 
   advance(time: LeaderMicros): void {
-    while (this.#due.lowest <= time) this.#remove(this.#due.peek() ?? 0)
+    while (this.#due.lowest <= time) this.#remove(required(this.#due.peek(), 'a due result'))
   }
 
   postpone(jump: LeaderMicros): void {
@@ -76,5 +77,6 @@ export class Results {
     this.#results.delete(id)
     this.#due.remove(kept.entry)
     this.#bytes -= kept.value.length
+    assert(this.#due.size === this.#results.size, 'each result has one expiry')
   }
 }

@@ -1,3 +1,4 @@
+import { required } from '../../../../base/assert.ts'
 import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { RateWindow } from '../../../../base/collection/rate-window.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
@@ -120,7 +121,7 @@ export class FrozenQueue {
     const first = writer.length
     const { fields } = this.#columns
     for (let at = 0; at < slots.length; at++) {
-      const slot = slots[at] ?? 0
+      const slot = required(slots[at], 'a slot')
       const start = writer.length
       encodeRecord(writer, this.#columns, slot, this.#isLongFlow(slot))
       writer.raw(this.#messages.bodies.get(fields.addressOf(slot), fields.lengthOf(slot)))

@@ -1,5 +1,6 @@
 /** The state of one queue: its messages, from sending until they are settled or deleted. */
 
+import { assert } from '../../../../base/assert.ts'
 import { MAX_ATTEMPTS_HEADER } from '../../../../base/binary/headers.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import { maxAttemptsOf } from '../../../../contract/convention/attempts.ts'
@@ -447,7 +448,8 @@ export class QueueState implements QueueFacts {
 
   #removeDead(slot: number): void {
     const id = this.messages.idOf(slot)
-    this.dead.remove(id)
+    const wasDead = this.dead.remove(id)
+    assert(wasDead, 'a dead letter is in the list of dead letters')
     this.#surplus.remove(id)
   }
 
@@ -508,8 +510,7 @@ export class QueueState implements QueueFacts {
   /** Gives a live message another due time and place. */
   #shift(slot: number, due: LeaderMicros, flags: number): void {
     const { messages } = this
-    this.order.remove(slot)
-    if (messages.has(slot, FLAG.delayed)) this.delayed--
+    this.#unplace(slot)
     messages.due.set(slot, due)
     messages.setFlags(slot, flags)
     this.#place(slot)
@@ -517,7 +518,14 @@ export class QueueState implements QueueFacts {
 
   #place(slot: number): void {
     if (this.#await(slot)) this.delayed++
+    assert(this.delayed <= this.live.size, 'only live messages count as delayed')
     this.order.add(slot)
+  }
+
+  #unplace(slot: number): void {
+    this.order.remove(slot)
+    if (this.messages.has(slot, FLAG.delayed)) this.delayed--
+    assert(this.delayed >= 0, 'each delayed message was counted')
   }
 
   /** Notes when a live message becomes due or expires. Returns whether it is delayed. */
@@ -565,9 +573,9 @@ export class QueueState implements QueueFacts {
   }
 
   #withdraw(slot: number): void {
-    this.order.remove(slot)
-    this.live.remove(this.messages.idOf(slot))
-    if (this.messages.has(slot, FLAG.delayed)) this.delayed--
+    this.#unplace(slot)
+    const wasLive = this.live.remove(this.messages.idOf(slot))
+    assert(wasLive, 'a live message is in the list of live messages')
   }
 
   #follow(successor: NewMessage, time: LeaderMicros): number {

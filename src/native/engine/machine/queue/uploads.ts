@@ -1,5 +1,6 @@
 /** An upload is a payload that comes in pieces. It is kept until the last message that refers to it is gone. */
 
+import { assert, required } from '../../../../base/assert.ts'
 import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import { PAYLOAD_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
@@ -51,9 +52,7 @@ export class Uploads {
   makeRoomFor(id: number, time: LeaderMicros): void {
     if (this.#uploads.has(id)) return
     while (this.#deadlines.size >= this.#limit && this.#deadlines.lowest <= time + UPLOAD_KEEP - ABANDONED_AFTER) {
-      const oldest = this.#deadlines.peek()
-      if (oldest === undefined) return
-      this.discard(oldest)
+      this.discard(required(this.#deadlines.peek(), 'the oldest upload'))
     }
   }
 
@@ -96,10 +95,9 @@ export class Uploads {
 
   /** Counts one message less that refers to the upload. With the last one, the payload is deleted. */
   release(id: number): void {
-    const upload = this.#uploads.get(id)
-    if (upload === undefined) return
-    upload.messages--
-    if (upload.messages <= 0) this.#delete(id, upload)
+    const upload = required(this.#uploads.get(id), 'the upload of a message')
+    assert(upload.messages > 0, 'an upload counts each of its messages')
+    if (--upload.messages === 0) this.#delete(id, upload)
   }
 
   /** Deletes an upload if no message refers to it. */
@@ -110,10 +108,8 @@ export class Uploads {
 
   advance(time: LeaderMicros): void {
     while (this.#deadlines.lowest <= time) {
-      const id = this.#deadlines.peek()
-      const upload = id === undefined ? undefined : this.#uploads.get(id)
-      if (id === undefined || upload === undefined) return
-      this.#delete(id, upload)
+      const id = required(this.#deadlines.peek(), 'a due upload')
+      this.#delete(id, required(this.#uploads.get(id), 'the upload of a deadline'))
     }
   }
 

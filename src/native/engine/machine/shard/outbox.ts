@@ -1,6 +1,7 @@
 /** The outbox of a shard keeps the commands that it emits for other shards until those have executed them. */
 
-import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { assert, required } from '../../../../base/assert.ts'
+import { ByteReader, ByteWriter, malformed, u53At, viewOf } from '../../../../base/binary/bytes.ts'
 import { Ring } from '../../../../base/collection/ring.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
@@ -245,7 +246,10 @@ export class OutboxTable implements Table, OutboxView {
     if (level >= CORRECTED_LEVEL && this.#emitted === 0) {
       for (const each of this.#lanes.values()) if (each.pending.length === 0) this.#forget(each)
     }
-    const lane = this.#laneOf({ shard, name: laneNameOf(command[0] ?? 0, new ByteReader(command, 1)) })
+    const lane = this.#laneOf({
+      shard,
+      name: laneNameOf(required(command[0], 'the kind of a command'), new ByteReader(command, 1)),
+    })
     const isShared = level >= CORRECTED_LEVEL
     const above = level >= LOSSLESS_LEVEL ? Math.min(this.time, LATEST_SHARED) : 0
     const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED, above) + 1 : lane.next++
@@ -304,9 +308,8 @@ export class OutboxTable implements Table, OutboxView {
   }
 
   #load(lane: OpenLane, body: Uint8Array): void {
-    const view = new DataView(body.buffer, body.byteOffset, body.length)
     if (body.length < 9) throw malformed(`a pending command must have at least 9 bytes, got ${body.length}`)
-    const sequence = view.getUint32(4, true) * 2 ** 32 + view.getUint32(0, true)
+    const sequence = u53At(viewOf(body), 0)
     if (sequence > FIRST_SHARED) lane.last = sequence
     this.#keep(lane, { sequence, body })
   }
@@ -322,6 +325,7 @@ export class OutboxTable implements Table, OutboxView {
   }
 
   #forget(lane: OpenLane): void {
+    assert(lane.pending.length === 0, 'a forgotten lane has no pending command')
     lane.isOver = true
     this.#lanes.delete(keyOf(lane))
   }
@@ -351,7 +355,9 @@ export class OutboxTable implements Table, OutboxView {
       this.#bytes -= first.body.length
       dropped++
     }
+    assert(this.#count >= waiting.length && this.#bytes >= lane.bytes, 'the outbox counts the commands of each lane')
     if (waiting.length === 0) {
+      assert(lane.bytes === 0, 'an empty lane has no bytes')
       this.#waiting.delete(lane)
       this.#filled.delete(lane)
     }

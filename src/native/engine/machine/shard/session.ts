@@ -1,6 +1,6 @@
 /** Keeps the results of a client's recent commands, so that a command that is sent again does not run again. */
 
-import { assert } from '../../../../base/assert.ts'
+import { assert, required } from '../../../../base/assert.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type Outcome, STATUS } from '../../../format/command/command.ts'
 
@@ -70,10 +70,10 @@ export class ShardSession {
     }
     if (distance >= this.#statuses.length) return true
     const slot = sequence & (this.#statuses.length - 1)
-    const status = this.#statuses[slot] ?? 0
+    const status = required(this.#statuses[slot], 'a status')
     if (status === 0) return true
     outcome.status = status
-    outcome.revision = this.#revisions[slot] ?? 0
+    outcome.revision = required(this.#revisions[slot], 'a revision')
     outcome.extra = this.#extras?.[slot]
     return false
   }
@@ -82,7 +82,7 @@ export class ShardSession {
   statusOf(sequence: number): number {
     const distance = sequence - this.#acknowledged
     const slots = this.#statuses.length
-    return distance < 0 || distance >= slots ? 0 : (this.#statuses[sequence & (slots - 1)] ?? 0)
+    return distance < 0 || distance >= slots ? 0 : required(this.#statuses[sequence & (slots - 1)], 'a status')
   }
 
   settle(sequence: number, outcome: Outcome): void {
@@ -118,8 +118,13 @@ export class ShardSession {
     const slots = this.#statuses.length
     for (let sequence = this.#acknowledged; sequence < this.#acknowledged + slots; sequence++) {
       const slot = sequence & (slots - 1)
-      const status = this.#statuses[slot] ?? 0
-      if (status !== 0) visit(sequence, { status, revision: this.#revisions[slot] ?? 0, extra: this.#extras?.[slot] })
+      const status = required(this.#statuses[slot], 'a status')
+      if (status !== 0)
+        visit(sequence, {
+          status,
+          revision: required(this.#revisions[slot], 'a revision'),
+          extra: this.#extras?.[slot],
+        })
     }
   }
 

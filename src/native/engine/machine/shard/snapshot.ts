@@ -1,5 +1,6 @@
 /** The format of snapshots: the whole state of a shard as a stream of frames, which ends with a hash. */
 
+import { required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, malformed, viewOf } from '../../../../base/binary/bytes.ts'
 import { crc32 } from '../../../../base/binary/crc.ts'
 import { FRAME_HEADER_BYTES, FrameReader } from '../../../../base/binary/frame.ts'
@@ -290,7 +291,7 @@ export function encodePiece(piece: Piece, bytes: Uint8Array | undefined): Uint8A
 function unitsOf({ bytes, start, end }: Span): number {
   let units = 0
   for (let at = start; at < end; at++) {
-    const byte = bytes[at] ?? 0
+    const byte = required(bytes[at], 'a byte')
     units += byte >= 0xf0 ? 2 : (byte & 0xc0) === 0x80 ? 0 : 1
   }
   return units
@@ -361,7 +362,7 @@ export function encodeSessions({ live, forgotten }: DatedSessions): readonly Uin
     parts.push(writer.copy())
     begin()
   }
-  writer.bytes[0] = (writer.bytes[0] ?? 0) | LAST_PART
+  writer.bytes[0] = required(writer.bytes[0], 'the flags') | LAST_PART
   return [...parts, writer.take(0)]
 }
 

@@ -165,7 +165,7 @@ export class ConsumerGroup {
     this.generation = generation
     const owned = this.#countOwned()
     const parts = this.#partsOf(owned)
-    const take = (lease: number, more: number) => owned.set(lease, (owned.get(lease) ?? 0) + more)
+    const take = (lease: number, more: number) => owned.set(lease, required(owned.get(lease), 'a member') + more)
     const lacks = (lease: number) => (owned.get(lease) ?? 0) < (parts.get(lease) ?? 0)
     for (const share of this.#shares) {
       if (share.yielding === 0 || !lacks(share.yielding)) continue
@@ -175,7 +175,11 @@ export class ConsumerGroup {
       take(share.owner, 1)
     }
     for (const share of [...this.#shares].reverse()) {
-      if (share.owner === 0 || (owned.get(share.owner) ?? 0) <= (parts.get(share.owner) ?? 0)) continue
+      if (
+        share.owner === 0 ||
+        required(owned.get(share.owner), 'a member') <= required(parts.get(share.owner), 'a member')
+      )
+        continue
       take(share.owner, -1)
       share.yielding = share.owner
       share.owner = 0
@@ -197,7 +201,7 @@ export class ConsumerGroup {
   #countOwned(): Map<number, number> {
     const owned = new Map<number, number>()
     for (const lease of this.#members) owned.set(lease, 0)
-    for (const { owner } of this.#shares) if (owner !== 0) owned.set(owner, (owned.get(owner) ?? 0) + 1)
+    for (const { owner } of this.#shares) if (owner !== 0) owned.set(owner, required(owned.get(owner), 'a member') + 1)
     return owned
   }
 
@@ -205,7 +209,9 @@ export class ConsumerGroup {
   #partsOf(owned: ReadonlyMap<number, number>): Map<number, number> {
     const least = Math.floor(this.#shares.length / Math.max(1, this.#members.size))
     const greater = this.#shares.length - least * this.#members.size
-    const byOwned = [...this.#members].sort((a, b) => (owned.get(b) ?? 0) - (owned.get(a) ?? 0))
+    const byOwned = [...this.#members].sort(
+      (a, b) => required(owned.get(b), 'a member') - required(owned.get(a), 'a member'),
+    )
     return new Map(byOwned.map((lease, rank) => [lease, rank < greater ? least + 1 : least]))
   }
 }

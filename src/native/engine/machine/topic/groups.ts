@@ -1,3 +1,4 @@
+import { required } from '../../../../base/assert.ts'
 import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { SortedNames } from '../../../../base/key/sorted-names.ts'
@@ -275,7 +276,7 @@ export class ConsumerGroups {
   }
 
   #sorted(): readonly ConsumerGroup[] {
-    return this.keys.all().flatMap((key) => this.#groups.get(key) ?? [])
+    return this.keys.all().map((key) => required(this.#groups.get(key), 'a listed group'))
   }
 
   /**
@@ -288,8 +289,8 @@ export class ConsumerGroups {
       const [key] = this.keys.after(after, 1)
       if (key?.startsWith(`${topic}/`) !== true) return found
       after = key
-      const group = this.#groups.get(key)
-      if (group !== undefined && topicOf(group) === topic) found.push(group)
+      const group = required(this.#groups.get(key), 'a listed group')
+      if (topicOf(group) === topic) found.push(group)
     }
   }
 

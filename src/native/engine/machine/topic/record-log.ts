@@ -1,7 +1,7 @@
 /** Keeps the records of a partition, encoded, in large segments, which can leave the memory. */
 
 import { assert, required } from '../../../../base/assert.ts'
-import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, malformed, putU53, viewOf } from '../../../../base/binary/bytes.ts'
 import { HEADERS_LIMIT_BYTES } from '../../../../base/binary/headers.ts'
 import { copyBytes } from '../../../../base/binary/shared-memory.ts'
 import { binarySearch } from '../../../../base/collection/lists.ts'
@@ -77,13 +77,14 @@ export class RecordLog implements RecordStore {
   }
 
   append(time: LeaderMicros, content: Uint8Array): number {
+    assert(time >= this.#lastTime, 'the times of a partition never go back')
     const length = HEAD_BYTES + content.length
     let segment = this.#segments.at(-1)
     if (segment === undefined || segment.written + length > SEGMENT_BYTES) segment = this.#begin(length)
     const position = segment.extend(length)
     segment.written += length
-    putNumber(segment.view, position, this.#next)
-    putNumber(segment.view, position + 8, time)
+    putU53(segment.view, position, this.#next)
+    putU53(segment.view, position + 8, time)
     copyBytes(content, segment.bytes, position + HEAD_BYTES)
     this.#bytes += length
     this.#count++
@@ -147,6 +148,7 @@ export class RecordLog implements RecordStore {
       segment.count--
       segment.start = end
     }
+    assert(this.#count >= 0 && this.#bytes >= 0, 'each dropped record was counted')
   }
 
   /** Calls `visit` with each record in [from, until), in order. */
@@ -240,6 +242,7 @@ export class RecordLog implements RecordStore {
 
   /** Leaves out this many offsets before the next record. */
   skip(offsets: number): void {
+    assert(offsets >= 0, 'the offsets of a partition only grow')
     this.#next += offsets
   }
 
@@ -332,7 +335,7 @@ interface FrozenSegment {
 /** Yields the frozen records of a segment in chunks: `[is the segment's first u8, written u53, records]`. */
 function* chunksOf({ segment, start, length, written }: FrozenSegment): Generator<Uint8Array> {
   const bytes = segment.peek()
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  const view = viewOf(bytes)
   for (let from = start; from < length; ) {
     let end = endOf(view, from)
     for (let next = end; next <= length && next - from <= CHUNK_BYTES; ) {
@@ -353,9 +356,4 @@ function visited(segment: TopicSegment, position: number): VisitedRecord {
   const key = reader.text()
   reader.blob()
   return { offset: segment.offsetAt(position), time: segment.timeAt(position), key, isEmpty: reader.u32() === 0 }
-}
-
-function putNumber(view: DataView, at: number, value: number): void {
-  view.setUint32(at, value >>> 0, true)
-  view.setUint32(at + 4, Math.floor(value / 2 ** 32), true)
 }

@@ -1,6 +1,7 @@
 /** A segment has consecutive records of a partition, in memory or in the cold store. */
 
 import { required } from '../../../../base/assert.ts'
+import { u53At, viewOf } from '../../../../base/binary/bytes.ts'
 import { copyBytes, longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
 import { binarySearch } from '../../../../base/collection/lists.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
@@ -126,8 +127,7 @@ export class TopicSegment {
   }
 
   offsetAt(position: number): number {
-    const { view } = this
-    return view.getUint32(position + 4, true) * 2 ** 32 + view.getUint32(position, true)
+    return u53At(this.view, position)
   }
 
   timeAt(position: number): LeaderMicros {
@@ -166,7 +166,7 @@ export class TopicSegment {
    */
   seek(target: number, valueAt: (position: number) => number): number {
     const marks = this.#marks
-    const mark = binarySearch(marks.length, (at) => valueAt(marks[at] ?? 0) >= target)
+    const mark = binarySearch(marks.length, (at) => valueAt(required(marks[at], 'a position')) >= target)
     let position = Math.max(this.start, marks[mark - 1] ?? 0)
     while (position < this.length && valueAt(position) < target) position = this.endOf(position)
     return position
@@ -174,7 +174,7 @@ export class TopicSegment {
 
   #use(bytes: Uint8Array): Uint8Array {
     this.#bytes = bytes
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+    this.#view = viewOf(bytes)
     this.#ends = undefined
     return bytes
   }

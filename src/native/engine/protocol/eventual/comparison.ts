@@ -1,5 +1,6 @@
 /** Compares entries of this replica with those that another replica has listed. */
 
+import { required } from '../../../../base/assert.ts'
 import { type Dot, finderOf } from '../../../../base/causality/dot.ts'
 import type { VersionVector } from '../../../../base/causality/version-vector.ts'
 import { bytesOfItem, type EventualItem } from '../../../../contract/model/eventual/item.ts'
@@ -39,7 +40,7 @@ export function compare(
   const listedOf = new Map(theirs.map((entry) => [`${entry.map}\0${entry.key}`, entry]))
   let count = 0
   for (; count < ranges.length && found.hasRoom; count++) {
-    for (const entry of replica.entries.inRange(ranges[count] ?? 0)) {
+    for (const entry of replica.entries.inRange(required(ranges[count], 'a range'))) {
       const id = `${entry.map}\0${entry.key}`
       found.compare(entry, listedOf.get(id)?.items ?? [])
       listedOf.delete(id)

@@ -1,5 +1,6 @@
 /** Digests of a replica's items, by ranges of key hashes, so that two replicas find their differences quickly. */
 
+import { required } from '../../../../base/assert.ts'
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import { type HashedItem, hashInLife, hashOfLife } from '../../../../contract/model/eventual/item.ts'
@@ -38,7 +39,8 @@ export class Digests {
   ofParts(): Uint32Array {
     const parts = new Uint32Array(2 * PARTS)
     const sums = this.#sums
-    for (let at = 0; at < sums.length; at++) add(parts, 2 * Math.floor(at / (2 * PARTS)) + (at % 2), sums[at] ?? 0)
+    for (let at = 0; at < sums.length; at++)
+      add(parts, 2 * Math.floor(at / (2 * PARTS)) + (at % 2), required(sums[at], 'a sum'))
     return parts
   }
 
@@ -55,12 +57,12 @@ export class Digests {
       hashes[0] = hashOfLife(item.life, 0)
       hashes[1] = hashOfLife(item.life, 1)
     }
-    add(this.#sums, range * 2, Math.imul(sign, hashInLife(item, hashes[0] ?? 0)))
-    add(this.#sums, range * 2 + 1, Math.imul(sign, hashInLife(item, hashes[1] ?? 0)))
+    add(this.#sums, range * 2, Math.imul(sign, hashInLife(item, required(hashes[0], 'a hash'))))
+    add(this.#sums, range * 2 + 1, Math.imul(sign, hashInLife(item, required(hashes[1], 'a hash'))))
   }
 }
 
 /** Adds to a sum, which starts again from 0 above 2^32. */
 function add(sums: Uint32Array, at: number, by: number): void {
-  sums[at] = (sums[at] ?? 0) + by
+  sums[at] = required(sums[at], 'a sum') + by
 }

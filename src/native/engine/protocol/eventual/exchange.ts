@@ -3,6 +3,7 @@
  * a replica has missed. Hints shorten the search after an absence.
  */
 
+import { required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { Stamp } from '../../../../base/causality/hybrid-clock.ts'
 import { VersionVector } from '../../../../base/causality/version-vector.ts'
@@ -385,7 +386,9 @@ export class Exchange {
     let bytes = 0
     let count = 0
     for (; count < own.ranges.length && bytes < MESSAGE_BYTES; count++) {
-      for (const { map, key, items, bytes: size } of this.#replica.entries.inRange(own.ranges[count] ?? 0)) {
+      for (const { map, key, items, bytes: size } of this.#replica.entries.inRange(
+        required(own.ranges[count], 'a range'),
+      )) {
         entries.push({ map, key, items: items.map(listed) })
         bytes += size
       }

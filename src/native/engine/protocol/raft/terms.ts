@@ -1,5 +1,7 @@
 /** The terms of consecutive log entries. Terms change rarely, so only the first entry of each one is stored. */
 
+import { required } from '../../../../base/assert.ts'
+import { binarySearch } from '../../../../base/collection/lists.ts'
 import type { LogIndex, Term } from '../core.ts'
 
 export class Terms {
@@ -16,14 +18,8 @@ export class Terms {
   }
 
   #search(index: LogIndex): Term {
-    let high = this.#firsts.length - 1
-    let low = 0
-    while (high - low > 1) {
-      const middle = (low + high) >>> 1
-      if ((this.#firsts[middle] ?? 0) <= index) low = middle
-      else high = middle
-    }
-    return this.#terms[low] ?? 0
+    const next = binarySearch(this.#firsts.length, (at) => required(this.#firsts[at], 'the start of a term') > index)
+    return required(this.#terms[Math.max(0, next - 1)], 'a term')
   }
 
   /** Sets the term of an entry that is now the last one. */
@@ -34,7 +30,7 @@ export class Terms {
   #begin(index: LogIndex, term: Term): void {
     const firsts = this.#firsts
     const terms = this.#terms
-    while (firsts.length > 0 && (firsts[firsts.length - 1] ?? 0) >= index) {
+    while (firsts.length > 0 && required(firsts[firsts.length - 1], 'the start of a term') >= index) {
       firsts.pop()
       terms.pop()
     }
@@ -48,7 +44,7 @@ export class Terms {
 
   /** Forgets the terms that end before this entry. */
   forgetBefore(index: LogIndex): void {
-    while (this.#firsts.length > 1 && (this.#firsts[1] ?? 0) <= index) {
+    while (this.#firsts.length > 1 && required(this.#firsts[1], 'the start of a term') <= index) {
       this.#firsts.shift()
       this.#terms.shift()
     }

@@ -65,7 +65,7 @@ export class Readiness implements NodePart {
 
   /** Whether a member is connected, and its last report said that it is ready. */
   isReady(peer: NodeId): boolean {
-    return ((this.#peers.get(peer) ?? 0) & READY) !== 0
+    return (this.#reportOf(peer) & READY) !== 0
   }
 
   /** Whether all members but this node are ready. */
@@ -79,7 +79,7 @@ export class Readiness implements NodePart {
 
   /** Whether a peer has reported that it has caught up since its start. Without a peer: whether this node has. */
   hasCaughtUp(peer?: NodeId): boolean {
-    return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & CAUGHT_UP) !== 0
+    return (this.#reportOf(peer) & CAUGHT_UP) !== 0
   }
 
   /**
@@ -87,33 +87,33 @@ export class Readiness implements NodePart {
    * It answers, but no majority can rely on it. Without a peer: whether this node does.
    */
   standsAside(peer?: NodeId): boolean {
-    return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & (DISK_FULL | BEHIND)) !== 0
+    return (this.#reportOf(peer) & (DISK_FULL | BEHIND)) !== 0
   }
 
   /** Like `standsAside`, if the node has missed writes and still has no room for them. */
   isCrowdedOut(peer?: NodeId): boolean {
-    const report = peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)
+    const report = this.#reportOf(peer)
     return (report & DISK_FULL) !== 0 && (report & BEHIND) !== 0
   }
 
   /** Whether a connected peer lacks writes for which its disk had no room. */
   isBehind(peer: NodeId): boolean {
-    return ((this.#peers.get(peer) ?? 0) & BEHIND) !== 0
+    return (this.#reportOf(peer) & BEHIND) !== 0
   }
 
   /** Whether a peer is connected, and has reported data that it has not handed over to the members that stay. */
   keepsData(peer: NodeId): boolean {
-    return ((this.#peers.get(peer) ?? 0) & KEEPS_DATA) !== 0
+    return (this.#reportOf(peer) & KEEPS_DATA) !== 0
   }
 
   /** Whether a peer is connected, and its last report said that it leads the meta group. */
   leadsMeta(peer: NodeId): boolean {
-    return ((this.#peers.get(peer) ?? 0) & LEADS_META) !== 0
+    return (this.#reportOf(peer) & LEADS_META) !== 0
   }
 
   /** Whether a connected peer is about to stop. */
   isStopping(peer: NodeId): boolean {
-    return ((this.#peers.get(peer) ?? 0) & STOPS) !== 0
+    return (this.#reportOf(peer) & STOPS) !== 0
   }
 
   /** Tells the peers that stand aside at once that this node stops. Returns whether there are any. */
@@ -146,6 +146,11 @@ export class Readiness implements NodePart {
     if (meta?.isLeader === true) this.#report |= LEADS_META
     if (shardMap?.ranges !== undefined) this.#report |= HAS_RANGES
     for (const peer of this.#peers.keys()) this.#tell(peer)
+  }
+
+  /** A peer that is not connected has no flags. Without a peer: the report of this node. */
+  #reportOf(peer: NodeId | undefined): number {
+    return peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)
   }
 
   #tell(peer: NodeId): void {
