@@ -12,8 +12,8 @@ export const LOCKS = [
   {
     name: 'let an older token through a fence',
     file: 'native/engine/machine/lease/lease.js',
-    find: 'if (token === 0 || highest > token) settle(outcome, STATUS.fenced, highest);',
-    replace: 'if (token === 0) settle(outcome, STATUS.fenced, highest);',
+    find: 'if (token === 0 || highest > token) setOutcome(outcome, STATUS.fenced, highest);',
+    replace: 'if (token === 0) setOutcome(outcome, STATUS.fenced, highest);',
     seeds: 20,
     options: ['--workload', 'lock'],
   },
@@ -61,8 +61,8 @@ export const LOCKS = [
   {
     name: 'keep a lock whose lease has ended',
     file: 'native/engine/machine/lease/lease.js',
-    find: 'const removed = this.#remove(lock, lease); if (expired',
-    replace: 'const removed = expired ? undefined : this.#remove(lock, lease); if (expired',
+    find: '= required(this.#remove(lock, lease),',
+    replace: '= required(expired ? {} : this.#remove(lock, lease),',
     seeds: 10,
     options: ['--workload', 'lock'],
   },

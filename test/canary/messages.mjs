@@ -301,8 +301,8 @@ export const MESSAGES = [
   {
     name: 'bring back dead letters of any reason when one is asked for',
     file: 'native/engine/machine/queue/execute.js',
-    find: 'if (death === 0 || state.messages.details.get(slot)?.death === death)',
-    replace: 'if (death >= 0)',
+    find: 'death === 0 || state.messages.details.get(slot)?.death === death',
+    replace: 'death >= 0',
     seeds: 50,
     options: ['--workload', 'lifetime'],
   },

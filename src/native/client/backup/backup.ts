@@ -189,12 +189,10 @@ export class Backup {
       const savedAt = dateAt(clock.wallTime()).toISOString()
       const confirmed = await this.#inAll(all, { step: 'confirm', backup, part: 0 }, options)
       if (drained.length > 0) await this.#refuseIntents(drained, 0, options)
-      const ranges = begun
-        .slice(shards)
-        .map(({ part }, at) => ({
-          shard: required(ranged[at], 'a range shard'),
-          owned: readIntervals(new ByteReader(part)),
-        }))
+      const ranges = begun.slice(shards).map(({ part }, at) => ({
+        shard: required(ranged[at], 'a range shard'),
+        owned: readIntervals(new ByteReader(part)),
+      }))
       const hasNewRanges = ranged.length === 0 && this.#router.routes.ranges.length > 0
       const { cluster, sessions } = this.#router
       const { level } = sessions

@@ -13,7 +13,6 @@ import {
   encodeDelete,
   expectEnd,
   isCommitted,
-  type Outcome,
   QUERY,
   readCondition,
   STATUS,
@@ -40,6 +39,7 @@ import type { KeyValue } from '../key-value/key-value.ts'
 import type { IntentView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import { dated } from '../table/on-calendar.ts'
+import { setOutcome } from '../table/reply.ts'
 import { type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 import { Claim, type Claims } from './claims.ts'
 import { demandedIn, isOrdered, lockOf, locksOf, partsIn, readOrder, without, writesIn } from './locks.ts'
@@ -188,7 +188,10 @@ export class IntentTable implements Table, IntentView {
   defers(head: CommandHead, task: Task): boolean {
     const { kind, reader, end, outcome } = task
     const copy = this.#claims.withSequence(head.session, head.sequence)
-    if (copy !== undefined) return answer(outcome, STATUS.held, copy.ticket)
+    if (copy !== undefined) {
+      setOutcome(outcome, STATUS.held, copy.ticket)
+      return true
+    }
     const isStrict = task.level >= STRICT_LEVEL
     // A message from an outbox must not wait here: if its queue were full by then, nobody would send it again.
     const isMessage = isStrict && head.session !== 0 && isOrdered(kind)
@@ -197,11 +200,16 @@ export class IntentTable implements Table, IntentView {
     if (leadingId(task, INTENT_COMMAND.redeem) !== undefined) return false
     const decided = leadingId(task, INTENT_COMMAND.decide)
     // A transaction that holds keys of other shards must not wait out of turn.
-    if (decided !== undefined) return !this.#mayDecide(decided, task) && answer(outcome, STATUS.busy)
+    if (decided !== undefined) {
+      if (this.#mayDecide(decided, task)) return false
+      setOutcome(outcome, STATUS.busy)
+      return true
+    }
     const locks = locksOf(kind, reader, end, isStrict)
     if (!this.#claims.blocks(locks)) return false
-    if (this.#isFull) return answer(outcome, STATUS.full)
-    return answer(outcome, STATUS.held, this.#add(head, task, locks).ticket)
+    if (this.#isFull) setOutcome(outcome, STATUS.full)
+    else setOutcome(outcome, STATUS.held, this.#add(head, task, locks).ticket)
+    return true
   }
 
   /** Whether the keys of a transaction in its home are free, or its own. Ends its intent and its reservations here. */
@@ -246,10 +254,10 @@ export class IntentTable implements Table, IntentView {
   /** Ends the waiting of a claim. Returns true if the shard must run its command. Otherwise the task has its outcome. */
   resume(claim: Claim, task: Task): boolean {
     const isWanted = claim.state === 'waiting'
-    if (claim.preparation === undefined) answer(task.outcome, STATUS.cancelled)
+    if (claim.preparation === undefined) setOutcome(task.outcome, STATUS.cancelled)
     // The clients of several waiting transactions may have died. Together they must not hold a key longer than one.
     else if (!isWanted || task.time >= claim.ticket + INTENT_MICROS)
-      answer(task.outcome, STATUS.busy, claim.reservation === undefined ? 0 : claim.ticket)
+      setOutcome(task.outcome, STATUS.busy, claim.reservation === undefined ? 0 : claim.ticket)
     else if (this.#passes(task, claim.preparation)) this.#hold(claim, task)
     if (claim.preparation?.isStrict === true) addLead(task)
     // A dismissed claim comes twice: for its answer, and once it has reached the front of its lines.
@@ -266,14 +274,14 @@ export class IntentTable implements Table, IntentView {
 
   run(task: Task): void {
     const { kind, outcome } = task
-    answer(outcome, STATUS.ok)
+    setOutcome(outcome, STATUS.ok)
     if (kind === INTENT_COMMAND.prepare) this.#prepare(task)
     else if (kind === INTENT_COMMAND.finish) this.#finish(task)
     else if (kind === INTENT_COMMAND.abort) this.#abort(task)
     else if (kind === INTENT_COMMAND.giveUp) this.#giveUp(task)
     else if (kind === INTENT_COMMAND.sweep) this.#sweep(task)
     else if (kind === INTENT_COMMAND.drain) this.#drain(task)
-    else answer(outcome, STATUS.unsupported)
+    else setOutcome(outcome, STATUS.unsupported)
   }
 
   check(task: Task): void {
@@ -281,9 +289,9 @@ export class IntentTable implements Table, IntentView {
     const isRefused = ({ shard, number }: Ticket): boolean => number <= (refused.get(shard) ?? 0)
     if (task.kind === INTENT_COMMAND.putSince && task.level >= STRICT_LEVEL) this.#ports.keyValue.check(putOf(task).put)
     else if (task.kind === INTENT_COMMAND.redeem)
-      answer(task.outcome, this.#redeemed(task)?.state === 'holding' ? STATUS.ok : STATUS.busy)
-    else if (task.kind !== INTENT_COMMAND.decide) answer(task.outcome, STATUS.unsupported)
-    else answer(task.outcome, readDecision(task).tickets.some(isRefused) ? STATUS.busy : STATUS.ok)
+      setOutcome(task.outcome, this.#redeemed(task)?.state === 'holding' ? STATUS.ok : STATUS.busy)
+    else if (task.kind !== INTENT_COMMAND.decide) setOutcome(task.outcome, STATUS.unsupported)
+    else setOutcome(task.outcome, readDecision(task).tickets.some(isRefused) ? STATUS.busy : STATUS.ok)
   }
 
   /** Ignores the limits of the outbox, because those of the participants bound the unfinished transactions. */
@@ -297,7 +305,7 @@ export class IntentTable implements Table, IntentView {
     const { id, tickets } = readDecision(task)
     for (const ticket of tickets)
       this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.finish, ticket, id), task.level)
-    answer(task.outcome, STATUS.ok, this.#ports.keyValue.revision)
+    setOutcome(task.outcome, STATUS.ok, this.#ports.keyValue.revision)
   }
 
   query(): boolean {
@@ -332,8 +340,8 @@ export class IntentTable implements Table, IntentView {
     const { id, isStrict, reservation } = preparation
     const copy = this.#claims.withId(id)
     if (copy !== undefined && (reservation === undefined || copy.state !== 'cancelled')) this.#repeat(copy, task)
-    else if (time < this.#state.drainsUntil || (isStrict && level < STRICT_LEVEL)) answer(outcome, STATUS.moved)
-    else if (this.#isFull) answer(outcome, STATUS.full)
+    else if (time < this.#state.drainsUntil || (isStrict && level < STRICT_LEVEL)) setOutcome(outcome, STATUS.moved)
+    else if (this.#isFull) setOutcome(outcome, STATUS.full)
     else this.#admit(task, preparation, locks)
     if (isStrict) addLead(task)
   }
@@ -342,7 +350,7 @@ export class IntentTable implements Table, IntentView {
   #repeat(claim: Claim, { time, outcome }: Task): void {
     const { state, reservation, ticket } = claim
     if (state === 'reserved' && reservation !== undefined) grant(claim, reservation, time)
-    answer(outcome, state === 'holding' || state === 'reserved' ? STATUS.ok : STATUS.held, ticket)
+    setOutcome(outcome, state === 'holding' || state === 'reserved' ? STATUS.ok : STATUS.held, ticket)
   }
 
   #admit(task: Task, preparation: Preparation, locks: Locks): void {
@@ -352,14 +360,14 @@ export class IntentTable implements Table, IntentView {
     } else if (preparation.waits) {
       const claim = this.#claimOf(PREPARE, task, locks)
       enqueue(this.#claims, claim)
-      answer(task.outcome, STATUS.held, claim.ticket)
-    } else answer(task.outcome, STATUS.busy)
+      setOutcome(task.outcome, STATUS.held, claim.ticket)
+    } else setOutcome(task.outcome, STATUS.busy)
   }
 
   /** Checks the parts of a `prepare`. The reader is at its body. */
   #passes({ reader: { bytes, at }, end, time, level, outcome }: Task, { isStrict, reservation }: Preparation): boolean {
     const reader = partsIn(bytes, at, end)
-    answer(outcome, STATUS.ok)
+    setOutcome(outcome, STATUS.ok)
     try {
       forEachPart(reader, end, (kind, partEnd) => {
         if (!isCommitted(outcome.status)) return
@@ -368,11 +376,11 @@ export class IntentTable implements Table, IntentView {
         else if (kind === LEASE_COMMAND.fence) this.#ports.leases.check(part)
         else if (isStrict && kind === QUEUE_COMMAND.send) this.#ports.queues.checkPrepared(part)
         else if (isStrict && kind === TOPIC_COMMAND.publish) this.#ports.topics.check(part)
-        else if (kind !== INTENT_COMMAND.holdOrder || reservation === undefined) answer(outcome, STATUS.unsupported)
+        else if (kind !== INTENT_COMMAND.holdOrder || reservation === undefined) setOutcome(outcome, STATUS.unsupported)
       })
     } catch (error) {
       if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
-      answer(outcome, STATUS.malformed)
+      setOutcome(outcome, STATUS.malformed)
     }
     return isCommitted(outcome.status)
   }
@@ -381,7 +389,7 @@ export class IntentTable implements Table, IntentView {
   #hold(claim: Claim, task: Task): void {
     if (claim.reservation === undefined) this.#store(claim, task)
     else grant(claim, claim.reservation, task.time)
-    answer(task.outcome, STATUS.ok, claim.ticket)
+    setOutcome(task.outcome, STATUS.ok, claim.ticket)
   }
 
   /** Stores an intent. The token of its fence counts from now on, even if the transaction fails. */
@@ -428,8 +436,8 @@ export class IntentTable implements Table, IntentView {
     const claim = this.#claims.withId(reader.u53())
     expectEnd(reader, end)
     if (claim?.state === 'waiting') claim.state = 'cancelled'
-    if (this.#drop(claim)) answer(outcome, STATUS.ok, claim?.ticket)
-    else answer(outcome, STATUS.absent)
+    if (this.#drop(claim)) setOutcome(outcome, STATUS.ok, claim?.ticket)
+    else setOutcome(outcome, STATUS.absent)
   }
 
   #giveUp({ reader, end, level }: Task): void {
@@ -496,12 +504,6 @@ function selectionOf(kind: number, query: ByteReader): Selection | undefined {
 function noTickets(error: unknown): readonly number[] {
   if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
   return []
-}
-
-function answer(outcome: Outcome, status: number, revision = 0): true {
-  outcome.status = status
-  outcome.revision = revision
-  return true
 }
 
 /** Lets the client turn the ticket in a reply into a date, which it can compare with those of other shards. */

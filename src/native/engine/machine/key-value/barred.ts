@@ -1,6 +1,7 @@
 /** Ends a command or query whose map a conversion has barred, before it has changed anything. */
 
 import type { Outcome } from '../../../format/command/command.ts'
+import { setOutcome } from '../table/reply.ts'
 
 export class Barred extends Error {
   readonly #status: number
@@ -14,7 +15,6 @@ export class Barred extends Error {
   }
 
   answer(outcome: Outcome): void {
-    outcome.status = this.#status
-    outcome.revision = this.#number
+    setOutcome(outcome, this.#status, this.#number)
   }
 }

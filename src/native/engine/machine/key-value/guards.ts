@@ -5,6 +5,7 @@ import { includesPoint, type KeyInterval, pointOf } from '../../../../base/key/k
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { STATUS } from '../../../format/command/command.ts'
+import { setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type Renewal, type Table, type Task } from '../table/table.ts'
 
 /** The type of this table in snapshots. Its commands are those of maps. */
@@ -79,8 +80,7 @@ export class Guards implements Table {
   }
 
   run({ outcome }: Task): void {
-    outcome.status = STATUS.unsupported
-    outcome.revision = 0
+    setOutcome(outcome, STATUS.unsupported)
   }
 
   check(task: Task): void {

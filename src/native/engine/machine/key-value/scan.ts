@@ -8,6 +8,7 @@ import { readTtlFlag, STATUS } from '../../../format/command/command.ts'
 import { type Usage, type UsedKey, writeUsage } from '../../../format/command/key.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { RecordNumber } from '../../records/record-store.ts'
+import { beginAnswer } from '../table/reply.ts'
 import { isWithin, type MapPart, outside, recordsIn } from './count.ts'
 import type { Memtable } from './memtable.ts'
 
@@ -75,8 +76,7 @@ function writePage(
   { records, next, hasTtl }: Page,
   reply: ByteWriter,
 ): number {
-  reply.u8(hasTtl ? STATUS.expiring : STATUS.ok)
-  reply.u53(revision)
+  beginAnswer(reply, hasTtl ? STATUS.expiring : STATUS.ok, revision)
   reply.u8(next === undefined ? 0 : 1)
   reply.blob(next === undefined ? NO_BYTES : table.keyOf(next))
   reply.u32(records.length)

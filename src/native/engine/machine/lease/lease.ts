@@ -13,6 +13,7 @@ import { FORGOTTEN, GRANT_MAP, LEASE_COMMAND, LEASE_MAP, LEASE_QUERY, LOCK_MAP }
 import { CORRECTED_LEVEL } from '../../../format/command/level.ts'
 import type { LeaseView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { beginAnswer, setOutcome } from '../table/reply.ts'
 import { type FrozenTable, type Renewal, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { Fences } from './fence.ts'
 import { type Claim, Lock } from './lock.ts'
@@ -159,25 +160,25 @@ export class LeaseTable implements Table, LeaseView {
     else if (kind === LEASE_COMMAND.leaseExpire) this.#end(task, true)
     else if (kind === LEASE_COMMAND.tie) this.#tie(task)
     else if (kind === LEASE_COMMAND.leaseRemaining) this.#noteRemaining(task)
-    else if (kind === LEASE_COMMAND.fence) settle(task.outcome, STATUS.unsupported, 0)
+    else if (kind === LEASE_COMMAND.fence) setOutcome(task.outcome, STATUS.unsupported)
     else if (kind === LEASE_COMMAND.attach) this.#attach(task)
     else if (kind === BINDING_COMMAND.bind) this.#bind(task)
     else if (kind === BINDING_COMMAND.unbind) this.#unbind(task)
     else if (kind === BINDING_COMMAND.followUpsDone) this.#removeFollowUps(task)
-    else if (kind === BINDING_COMMAND.leased) settle(task.outcome, STATUS.unsupported, 0)
+    else if (kind === BINDING_COMMAND.leased) setOutcome(task.outcome, STATUS.unsupported)
     else this.apply(task)
   }
 
   check(task: Task): void {
     const { kind, reader, outcome } = task
-    settle(outcome, STATUS.ok, 0)
+    setOutcome(outcome, STATUS.ok)
     if (kind === LEASE_COMMAND.revoke) readLease(reader)
     else if (kind === LEASE_COMMAND.letGo) readLetGo(reader)
     else if (kind === LEASE_COMMAND.fence) this.#checkFence(task)
     else if (kind === LEASE_COMMAND.attach) this.#checkAttach(task)
     else if (kind === BINDING_COMMAND.leased) this.#checkLeased(task)
     else {
-      settle(outcome, STATUS.unsupported, 0)
+      setOutcome(outcome, STATUS.unsupported)
       return
     }
     expectEnd(reader, task.end)
@@ -190,7 +191,7 @@ export class LeaseTable implements Table, LeaseView {
     else if (kind === LEASE_COMMAND.fence) this.#fence(task)
     else if (kind === LEASE_COMMAND.attach) this.#applyAttach(task)
     else if (kind === BINDING_COMMAND.leased) this.#applyLeased(task)
-    else settle(task.outcome, STATUS.unsupported, 0)
+    else setOutcome(task.outcome, STATUS.unsupported)
   }
 
   query(kind: number, reader: ByteReader, reply: ByteWriter): boolean {
@@ -250,11 +251,11 @@ export class LeaseTable implements Table, LeaseView {
     const ttlMs = reader.u53()
     expectEnd(reader, task.end)
     if (ttlMs === 0) throw malformed('the ttl of a lease must be positive')
-    if (this.#leases.has(id)) return settle(outcome, STATUS.duplicate, 0)
-    if (this.#leases.size >= this.#limits.leases) return settle(outcome, STATUS.full, 0)
+    if (this.#leases.has(id)) return setOutcome(outcome, STATUS.duplicate)
+    if (this.#leases.size >= this.#limits.leases) return setOutcome(outcome, STATUS.full)
     this.#begin(id, ttlMs)
     this.version++
-    return settle(outcome, STATUS.ok, this.#services.revise(time))
+    return setOutcome(outcome, STATUS.ok, this.#services.revise(time))
   }
 
   #begin(id: number, ttlMs: number): void {
@@ -267,7 +268,7 @@ export class LeaseTable implements Table, LeaseView {
     expectEnd(reader, end)
     if (isNear && this.has(id)) this.tied.add(id)
     else this.tied.delete(id)
-    settle(outcome, this.has(id) ? STATUS.ok : STATUS.absent, 0)
+    setOutcome(outcome, this.has(id) ? STATUS.ok : STATUS.absent)
   }
 
   #noteRemaining({ reader, end, outcome, time }: Task): void {
@@ -279,7 +280,7 @@ export class LeaseTable implements Table, LeaseView {
       else if (onlyWaits(lease)) this.#endLease(lease, true, time)
     }
     expectEnd(reader, end)
-    settle(outcome, STATUS.ok, 0)
+    setOutcome(outcome, STATUS.ok)
   }
 
   #end(task: Task, expired: boolean): Outcome {
@@ -287,8 +288,8 @@ export class LeaseTable implements Table, LeaseView {
     const id = readLease(reader)
     expectEnd(reader, task.end)
     const lease = this.#leases.get(id)
-    if (lease === undefined) return settle(outcome, STATUS.absent, 0)
-    return settle(outcome, STATUS.ok, this.#endLease(lease, expired, time))
+    if (lease === undefined) return setOutcome(outcome, STATUS.absent)
+    return setOutcome(outcome, STATUS.ok, this.#endLease(lease, expired, time))
   }
 
   /** Ends a lease: it loses its locks, and its keys are deleted. Returns the revision of the end. */
@@ -324,16 +325,16 @@ export class LeaseTable implements Table, LeaseView {
     if (permits === 0 || permits > of || flags > 1 || delayMs > LOCK_DELAY_LIMIT_MS)
       throw malformed('a request for a lock has invalid permits, flags or lockDelay')
     const lease = this.#leases.get(id)
-    if (lease === undefined) return settle(outcome, STATUS.fenced, 0)
+    if (lease === undefined) return setOutcome(outcome, STATUS.fenced)
     const present = this.#locks.get(name)
     // A repeated request gets the same answer.
-    if (present?.holder(id) !== undefined) return settle(outcome, STATUS.ok, numberOf(present, id))
-    if (present?.waiter(id) !== undefined) return settle(outcome, STATUS.waiting, numberOf(present, id))
+    if (present?.holder(id) !== undefined) return setOutcome(outcome, STATUS.ok, numberOf(present, id))
+    if (present?.waiter(id) !== undefined) return setOutcome(outcome, STATUS.waiting, numberOf(present, id))
     const isUsed = present !== undefined && present.holding + present.waiting > 0
-    if (isUsed && present.of !== of) return settle(outcome, STATUS.conflict, present.of)
+    if (isUsed && present.of !== of) return setOutcome(outcome, STATUS.conflict, present.of)
     const isFree = present?.isFree(permits) ?? true
-    if (!isFree && flags === 1) return settle(outcome, STATUS.conflict, 0)
-    if (!this.#hasRoom(present, isFree)) return settle(outcome, STATUS.full, 0)
+    if (!isFree && flags === 1) return setOutcome(outcome, STATUS.conflict)
+    if (!this.#hasRoom(present, isFree)) return setOutcome(outcome, STATUS.full)
     const lock = present ?? this.#create(name, of)
     lock.of = of
     const number = this.#services.revise(time)
@@ -343,7 +344,7 @@ export class LeaseTable implements Table, LeaseView {
     lease.locks.add(lock)
     this.#claims++
     this.#tell(lock, time)
-    return settle(outcome, isFree ? STATUS.ok : STATUS.waiting, number)
+    return setOutcome(outcome, isFree ? STATUS.ok : STATUS.waiting, number)
   }
 
   #hasRoom(lock: Lock | undefined, isFree: boolean): boolean {
@@ -359,22 +360,22 @@ export class LeaseTable implements Table, LeaseView {
     const lease = this.#leases.get(id)
     const lock = this.#locks.get(name)
     const removed = lease && lock && this.#remove(lock, lease)
-    if (lock === undefined || removed === undefined) return settle(outcome, STATUS.absent, 0)
+    if (lock === undefined || removed === undefined) return setOutcome(outcome, STATUS.absent)
     lock.prefer(to)
-    return settle(outcome, STATUS.ok, this.#change(lock, time))
+    return setOutcome(outcome, STATUS.ok, this.#change(lock, time))
   }
 
   #checkFence({ reader, outcome, time, level }: Task): void {
     const { name, token, isHome } = readFence(reader)
     const lock = this.#locks.get(name)
     if (isHome || lock !== undefined) {
-      if (lock?.isHeldBy(token) !== true) settle(outcome, STATUS.fenced, lock?.newestToken ?? 0)
+      if (lock?.isHeldBy(token) !== true) setOutcome(outcome, STATUS.fenced, lock?.newestToken)
       return
     }
     const highest = this.#fences.highest(name)
-    if (token === 0 || highest > token) settle(outcome, STATUS.fenced, highest)
+    if (token === 0 || highest > token) setOutcome(outcome, STATUS.fenced, highest)
     else if (level >= CORRECTED_LEVEL ? !this.#fences.isSure(name, token, time) : !this.#fences.hasRoom(name, time)) {
-      settle(outcome, STATUS.overloaded, FORGOTTEN)
+      setOutcome(outcome, STATUS.overloaded, FORGOTTEN)
     }
   }
 
@@ -384,7 +385,7 @@ export class LeaseTable implements Table, LeaseView {
       if (level >= CORRECTED_LEVEL && this.#fences.highest(name) === 0) this.#fences.makeRoom(time)
       this.#fences.see(name, token, time)
     }
-    settle(outcome, STATUS.ok, token)
+    setOutcome(outcome, STATUS.ok, token)
   }
 
   #attach(task: Task): void {
@@ -397,9 +398,9 @@ export class LeaseTable implements Table, LeaseView {
 
   #checkAttach({ reader, outcome }: Task): void {
     const { map, key, lease } = readAttach(reader)
-    if (!this.#leases.has(lease)) settle(outcome, STATUS.fenced, 0)
+    if (!this.#leases.has(lease)) setOutcome(outcome, STATUS.fenced)
     else if (!this.#attached.has(attachedName(map, key)) && this.#attached.size >= this.#limits.attachedKeys) {
-      settle(outcome, STATUS.full, 0)
+      setOutcome(outcome, STATUS.full)
     }
   }
 
@@ -410,7 +411,7 @@ export class LeaseTable implements Table, LeaseView {
     const revision = this.#services.revise(time)
     if (owner === undefined) this.#services.deleteKey(map, key, revision, time)
     else this.#attachTo(owner, { map, key, revision })
-    settle(outcome, STATUS.ok, revision)
+    setOutcome(outcome, STATUS.ok, revision)
   }
 
   #attachTo(lease: Lease, attached: AttachedKey): void {
@@ -423,7 +424,7 @@ export class LeaseTable implements Table, LeaseView {
 
   #checkLeased({ reader, outcome }: Task): void {
     if (readBinding(reader).lease === 0) throw malformed('the id of a lease must be positive')
-    if (this.followUps.size >= this.#limits.attachedKeys) settle(outcome, STATUS.full, 0)
+    if (this.followUps.size >= this.#limits.attachedKeys) setOutcome(outcome, STATUS.full)
   }
 
   /** The outcome is still that of the `set` before this part. */
@@ -439,13 +440,13 @@ export class LeaseTable implements Table, LeaseView {
     const owner = this.#leases.get(lease)
     const bound = this.#attached.get(name)?.keys.get(name)
     const used = this.#attached.size + this.followUps.size - (bound === undefined ? 0 : 1)
-    if (revision === 0 && owner === undefined) return settle(outcome, STATUS.fenced, 0)
+    if (revision === 0 && owner === undefined) return setOutcome(outcome, STATUS.fenced)
     // Keys that have passed the check are written already, so they get more room.
-    if (used >= this.#limits.attachedKeys * (revision === 0 ? 1 : 2)) return settle(outcome, STATUS.full, 0)
-    if (revision <= (bound?.revision ?? 0)) return settle(outcome, STATUS.ok, 0)
+    if (used >= this.#limits.attachedKeys * (revision === 0 ? 1 : 2)) return setOutcome(outcome, STATUS.full)
+    if (revision <= (bound?.revision ?? 0)) return setOutcome(outcome, STATUS.ok)
     if (owner === undefined) this.#addFollowUp({ map, key, revision, lease: 0, home: 0 }, time)
     else this.#attachTo(owner, { map, key, revision })
-    return settle(outcome, STATUS.ok, 0)
+    return setOutcome(outcome, STATUS.ok)
   }
 
   #unbind({ reader, end, outcome }: Task): void {
@@ -453,7 +454,7 @@ export class LeaseTable implements Table, LeaseView {
     expectEnd(reader, end)
     const name = attachedName(map, key)
     if (this.#attached.get(name)?.keys.get(name)?.revision === revision) this.keyChanged(map, key)
-    settle(outcome, STATUS.ok, 0)
+    setOutcome(outcome, STATUS.ok)
   }
 
   /** A follow-up's number is a revision of this shard, so no number comes twice. */
@@ -463,7 +464,7 @@ export class LeaseTable implements Table, LeaseView {
 
   #removeFollowUps({ reader, end, outcome }: Task): void {
     while (reader.at + 8 <= end) this.followUps.delete(reader.u53())
-    settle(outcome, STATUS.ok, 0)
+    setOutcome(outcome, STATUS.ok)
   }
 
   #create(name: string, of: number): Lock {
@@ -536,8 +537,7 @@ export class LeaseTable implements Table, LeaseView {
   #queryLock(reader: ByteReader, reply: ByteWriter): void {
     const lock = this.#locks.get(reader.text(KEY_LIMIT_BYTES))
     expectQueryEnd(reader)
-    reply.u8(lock === undefined ? STATUS.absent : STATUS.ok)
-    reply.u53(lock?.revision ?? 0)
+    beginAnswer(reply, lock === undefined ? STATUS.absent : STATUS.ok, lock?.revision)
     if (lock !== undefined) reply.raw(lock.encode())
   }
 
@@ -546,8 +546,7 @@ export class LeaseTable implements Table, LeaseView {
     const token = reader.u53()
     expectQueryEnd(reader)
     const isHeld = lock?.isHeldBy(token) === true
-    reply.u8(isHeld ? STATUS.ok : STATUS.fenced)
-    reply.u53(isHeld ? token : (lock?.newestToken ?? 0))
+    beginAnswer(reply, isHeld ? STATUS.ok : STATUS.fenced, isHeld ? token : (lock?.newestToken ?? 0))
   }
 
   #queryLocks(reader: ByteReader, reply: ByteWriter): void {
@@ -564,8 +563,7 @@ export class LeaseTable implements Table, LeaseView {
       page.blob(required(this.#locks.get(name), 'a listed lock').encode())
       count++
     }
-    reply.u8(STATUS.ok)
-    reply.u53(0)
+    beginAnswer(reply, STATUS.ok)
     reply.u8(count < later.length ? 1 : 0)
     reply.u32(count)
     reply.raw(page.take())
@@ -618,12 +616,6 @@ function numberOf(lock: Lock, lease: number): number {
 
 function attachedName(map: string, key: string): string {
   return `${map.length}:${map}${key}`
-}
-
-function settle(outcome: Outcome, status: number, number: number): Outcome {
-  outcome.status = status
-  outcome.revision = number
-  return outcome
 }
 
 function readLease(reader: ByteReader): number {

@@ -16,6 +16,7 @@ import { writeMessages } from '../queue/moved.ts'
 import type { QueueState } from '../queue/state.ts'
 import { dateOf } from '../table/calendar.ts'
 import type { MapKey } from '../table/leader-view.ts'
+import { beginAnswer } from '../table/reply.ts'
 import type { MigratedTables } from './ports.ts'
 
 /** The length at which a page ends. */
@@ -55,7 +56,7 @@ export class MigrationAnswers {
     else if (kind === MIGRATION_QUERY.messages) this.#messages(reader, reply)
     else if (kind === MIGRATION_QUERY.flow) this.#flow(reader, reply)
     else {
-      begin(reply, STATUS.ok, this.#tables.keyValue.revision)
+      beginAnswer(reply, STATUS.ok, this.#tables.keyValue.revision)
       if (kind === MIGRATION_QUERY.find) this.#find(reader, reply)
       else if (kind === MIGRATION_QUERY.marks) this.#marks(reader.text(), reply)
       else if (kind === MIGRATION_QUERY.progress) this.#progress(reader.u53(), reply)
@@ -119,7 +120,7 @@ export class MigrationAnswers {
   }
 
   #messages(reader: ByteReader, reply: ByteWriter): void {
-    begin(reply, STATUS.ok, 0)
+    beginAnswer(reply, STATUS.ok)
     const next = writeMessages(this.#queueOf(reader), reader.u53(), reply)
     reply.patchU32(1, next % 2 ** 32)
     reply.patchU32(ANSWER_HEAD_BYTES - 4, Math.floor(next / 2 ** 32))
@@ -146,7 +147,7 @@ export class MigrationAnswers {
   #flow(reader: ByteReader, reply: ByteWriter): void {
     const state = this.#queueOf(reader)
     const flow = state.messages.details.get(state.locate(state.flows.get(reader.text()) ?? 0))?.flow
-    begin(reply, flow === undefined ? STATUS.absent : STATUS.ok, 0)
+    beginAnswer(reply, flow === undefined ? STATUS.absent : STATUS.ok)
     reply.text(flow?.name ?? '')
   }
 
@@ -167,7 +168,7 @@ export class MigrationAnswers {
     while (reader.remaining > 0 && reply.length < PAGE_BYTES) {
       const query = reader.blob()
       const place = this.#open(query, QUERY.get)
-      if (leases.isAttached(place.text(), place.text())) begin(answer, STATUS.absent, keyValue.revision)
+      if (leases.isAttached(place.text(), place.text())) beginAnswer(answer, STATUS.absent, keyValue.revision)
       else if (!keyValue.get(new ByteReader(query, 1), answer)) throw malformed('a get has invalid fields')
       reply.blob(answer.lend())
     }
@@ -204,11 +205,6 @@ export class MigrationAnswers {
     const maps = forgotten?.filter((map) => STORED_MAPS.has(map)) ?? 'all'
     writeShardChanges(reply, { through, isComplete: through === revision, maps, keys })
   }
-}
-
-function begin(reply: ByteWriter, status: number, number: number): void {
-  reply.u8(status)
-  reply.u53(number)
 }
 
 function writePage<Item>(reply: ByteWriter, items: Iterable<Item>, write: (item: Item) => void): void {

@@ -17,6 +17,7 @@ import { forEachPart } from '../../../format/command/transaction.ts'
 import { Barred } from '../key-value/barred.ts'
 import { storeMessage, storeWindow } from '../queue/moved.ts'
 import { dated } from '../table/on-calendar.ts'
+import { setOutcome } from '../table/reply.ts'
 import type { Task } from '../table/table.ts'
 import type { MigratedTables } from './ports.ts'
 
@@ -77,8 +78,7 @@ export function runLoad(tables: MigratedTables, { reader, end, time, lead = 0, o
 
 export function runPause({ migration }: MigratedTables, { reader, end, outcome }: Task, run: Run): void {
   const isMeant = migration.stepOf(readSubject(reader)) === reader.u53() && migration.engine === undefined
-  outcome.status = STATUS.fenced
-  outcome.revision = 0
+  setOutcome(outcome, STATUS.fenced)
   if (isMeant) run(QUEUE_COMMAND.pause, reader, end)
 }
 

@@ -7,6 +7,7 @@ import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
 import { type Bar, MARK_LIMITS, type Marking, readMarking, writeMarking } from '../../../format/command/migration.ts'
 import type { MigrationView } from '../table/leader-view.ts'
+import { setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type Renewal, type Table, type Task } from '../table/table.ts'
 
 const VERSION = 1
@@ -73,8 +74,7 @@ export class MigrationMarks implements Table, MigrationView {
   }
 
   check({ outcome }: Task): void {
-    outcome.status = STATUS.unsupported
-    outcome.revision = 0
+    setOutcome(outcome, STATUS.unsupported)
   }
 
   apply(task: Task): void {

@@ -14,6 +14,7 @@ import {
   writeOptional,
 } from '../../../format/command/queue.ts'
 import { dateOf } from '../table/calendar.ts'
+import { beginAnswer } from '../table/reply.ts'
 import { FLAG, PLACE } from './messages.ts'
 import { type QueueFacts, QueueState } from './state.ts'
 import type { Uploads } from './uploads.ts'
@@ -33,7 +34,7 @@ export function answerQuery(kind: number, state: QueueState, reader: ByteReader,
   else if (kind === QUEUE_QUERY.find) answerFind(state, reader, reply)
   else if (kind === QUEUE_QUERY.settings) {
     expectQueryEnd(reader)
-    begin(reply, STATUS.ok)
+    beginAnswer(reply, STATUS.ok)
     encodeSettings(reply, state.settings)
   } else return false
   return true
@@ -44,7 +45,7 @@ export function answerPiece(uploads: Uploads, reader: ByteReader, reply: ByteWri
   const piece = uploads.find(reader.u53(), reader.u53())
   expectQueryEnd(reader)
   const bytes = piece === undefined ? undefined : uploads.read(piece)
-  begin(reply, bytes === undefined ? STATUS.absent : STATUS.ok)
+  beginAnswer(reply, bytes === undefined ? STATUS.absent : STATUS.ok)
   if (bytes !== undefined) reply.raw(bytes)
 }
 
@@ -59,7 +60,7 @@ export function answerQueues(pageOf: Page, reader: ByteReader, reply: ByteWriter
   const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
   expectQueryEnd(reader)
   const page = pageOf(after, limit)
-  begin(reply, STATUS.ok)
+  beginAnswer(reply, STATUS.ok)
   reply.u32(page.length)
   for (const { name } of page) reply.text(name)
 }
@@ -69,7 +70,7 @@ export function answerOverview(pageOf: Page, reader: ByteReader, reply: ByteWrit
   const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
   expectQueryEnd(reader)
   const page = pageOf(after, limit)
-  begin(reply, STATUS.ok)
+  beginAnswer(reply, STATUS.ok)
   reply.u32(page.length)
   for (const queue of page) {
     const size = queue instanceof QueueState ? queue.live.size : 0
@@ -81,7 +82,7 @@ export function answerOverview(pageOf: Page, reader: ByteReader, reply: ByteWrit
 
 function answerStats(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
   expectQueryEnd(reader)
-  begin(reply, STATUS.ok)
+  beginAnswer(reply, STATUS.ok)
   writeStats(state, reply)
 }
 
@@ -101,7 +102,7 @@ function answerPeek(state: QueueState, reader: ByteReader, reply: ByteWriter): v
   const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
   expectQueryEnd(reader)
   if (what > 2) throw malformed(`a peek must ask for waiting (0), delayed (1) or dead (2) messages, got ${what}`)
-  begin(reply, STATUS.ok)
+  beginAnswer(reply, STATUS.ok)
   const start = reply.length
   reply.u32(0)
   let count = 0
@@ -129,7 +130,7 @@ function answerInspect(state: QueueState, reader: ByteReader, reply: ByteWriter)
   const slot = state.locate(id)
   const result = state.results.get(id)?.value
   const isGone = slot === -1 && result === undefined
-  begin(reply, isGone ? STATUS.absent : STATUS.ok, isGone && state.removals.has(state.name, id) ? WAS_REMOVED : 0)
+  beginAnswer(reply, isGone ? STATUS.absent : STATUS.ok, isGone && state.removals.has(state.name, id) ? WAS_REMOVED : 0)
   if (slot !== -1) {
     encodeMessage(reply, state, slot)
     reply.u53(diedOf(state, slot))
@@ -140,8 +141,7 @@ function answerFind(state: QueueState, reader: ByteReader, reply: ByteWriter): v
   const name = reader.text(KEY_LIMIT_BYTES)
   expectQueryEnd(reader)
   const id = state.windows.get(name)?.id ?? state.dead.newest(name)
-  reply.u8(id === 0 ? STATUS.absent : STATUS.ok)
-  reply.u53(id)
+  beginAnswer(reply, id === 0 ? STATUS.absent : STATUS.ok, id)
 }
 
 /**
@@ -153,7 +153,7 @@ function answerChildren(kind: number, state: QueueState, reader: ByteReader, rep
   const from = reader.u16()
   expectQueryEnd(reader)
   const flow = state.messages.details.get(state.locate(id))?.flow
-  begin(reply, flow === undefined ? STATUS.absent : STATUS.ok)
+  beginAnswer(reply, flow === undefined ? STATUS.absent : STATUS.ok)
   if (flow === undefined) return
   const start = reply.length
   reply.u16(flow.results.length)
@@ -206,11 +206,6 @@ function encodeDone(reply: ByteWriter, id: number, result: Uint8Array): void {
   reply.u32(0)
   for (let left = 3; left > 0; left--) writeOptional(reply, undefined)
   writeOptional(reply, result)
-}
-
-function begin(reply: ByteWriter, status: number, number = 0): void {
-  reply.u8(status)
-  reply.u53(number)
 }
 
 export const NO_MESSAGES: QueueCounts = { waiting: 0, delayed: 0, leased: 0, dead: 0 }

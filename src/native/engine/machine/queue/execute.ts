@@ -15,6 +15,7 @@ import { COMMAND, expectEnd, type Outcome, STATUS } from '../../../format/comman
 import { readBody } from '../../../format/command/moved-message.ts'
 import { BUNDLE_LIMIT, DEATHS, decodeSettings, oneOf, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { timeOf } from '../table/calendar.ts'
+import { setOutcome } from '../table/reply.ts'
 import { flowNameOf } from './flow.ts'
 import type { IdList } from './ids.ts'
 import { FLAG } from './messages.ts'
@@ -96,8 +97,7 @@ function isStarted(state: QueueState, message: OutgoingMessage, { mode, outcome 
   const named = message.flow === undefined ? undefined : state.flows.get(flowNameOf(message.flow))
   const id = named ?? (isDropped ? window?.id : undefined)
   if (id === undefined) return false
-  outcome.status = STATUS.conflict
-  outcome.revision = id
+  setOutcome(outcome, STATUS.conflict, id)
   return true
 }
 
@@ -114,8 +114,7 @@ export function sendMessage(state: QueueState, message: OutgoingMessage, executi
   const earlier = same ?? (message.deduplication === '' ? 0 : deduplicate(state, message, time, isCheck))
   if (earlier !== 0) {
     // In a transaction a duplicate passes the check, so that the other parts are executed.
-    outcome.status = isCheck ? STATUS.ok : STATUS.duplicate
-    outcome.revision = earlier
+    setOutcome(outcome, isCheck ? STATUS.ok : STATUS.duplicate, earlier)
     return !isCheck
   }
   const { limit, overflow } = state.settings
@@ -406,11 +405,11 @@ export function purge(state: QueueState, what: number, limit: number, time: Lead
   return living.length + dead.length
 }
 
-function firstOf(list: IdList, limit: number): readonly number[] {
+function firstOf(list: IdList, limit: number, counts: (slot: number) => boolean = () => true): readonly number[] {
   const slots: number[] = []
   list.forEach(0, (slot) => {
     if (slots.length >= limit) return false
-    slots.push(slot)
+    if (counts(slot)) slots.push(slot)
     return true
   })
   return slots
@@ -422,12 +421,7 @@ function firstOf(list: IdList, limit: number): readonly number[] {
  * @param death the position of the reason in `DEATHS` plus one; 0 for any reason
  */
 function redrive(state: QueueState, limit: number, death: number, time: LeaderMicros): number {
-  const slots: number[] = []
-  state.dead.forEach(0, (slot) => {
-    if (slots.length >= limit) return false
-    if (death === 0 || state.messages.details.get(slot)?.death === death) slots.push(slot)
-    return true
-  })
+  const slots = firstOf(state.dead, limit, (slot) => death === 0 || state.messages.details.get(slot)?.death === death)
   for (const slot of slots) state.redrive(slot, time)
   return slots.length
 }

@@ -22,6 +22,7 @@ import {
 import type { Correction } from '../table/calendar.ts'
 import type { ScheduleView, UnplannedSchedule } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { beginAnswer, setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { OF_THE_PAST, Schedule } from './entry.ts'
 import { behaviourAt, type ScheduleBehaviour } from './levels.ts'
@@ -88,8 +89,7 @@ export class ScheduleTable implements Table, ScheduleView {
   }
 
   check({ outcome }: Task): void {
-    outcome.status = STATUS.unsupported
-    outcome.revision = 0
+    setOutcome(outcome, STATUS.unsupported)
   }
 
   apply(task: Task): void {
@@ -101,8 +101,7 @@ export class ScheduleTable implements Table, ScheduleView {
     if (kind !== SCHEDULE_QUERY.schedule) return false
     const schedule = this.#schedules.get(readKey(reader))
     if (reader.remaining > 0) return false
-    reply.u8(schedule === undefined ? STATUS.absent : STATUS.ok)
-    reply.u53(schedule?.generation ?? 0)
+    beginAnswer(reply, schedule === undefined ? STATUS.absent : STATUS.ok, schedule?.generation)
     if (schedule !== undefined) encodeScheduleStatuses(reply, [schedule.status])
     return true
   }
@@ -221,8 +220,7 @@ export class ScheduleTable implements Table, ScheduleView {
     const definition = decodeDefinition(reader, overlap)
     expectEnd(reader, end)
     const present = this.#schedules.get(scheduleKey(queue, id))
-    outcome.status = STATUS.ok
-    outcome.revision = present?.generation ?? 0
+    setOutcome(outcome, STATUS.ok, present?.generation)
     if (present?.isDefinedAs(definition)) return
     const ended = this.#behaviour.keepsEnded ? this.#ended.size : 0
     if (present === undefined && this.#schedules.size - ended >= this.#limits.schedules) {
@@ -252,8 +250,7 @@ export class ScheduleTable implements Table, ScheduleView {
     if (times.some((planned, at) => planned <= (times[at - 1] ?? 0)))
       throw malformed('the due times of a schedule must be in ascending order')
     const isPresent = schedule !== undefined && schedule.generation === generation && schedule.ended === 0
-    outcome.status = isPresent ? STATUS.ok : STATUS.absent
-    outcome.revision = schedule?.generation ?? 0
+    setOutcome(outcome, isPresent ? STATUS.ok : STATUS.absent, schedule?.generation)
     if (!isPresent) return
     schedule.plan(times, time)
     this.#place(schedule, time)
@@ -264,8 +261,7 @@ export class ScheduleTable implements Table, ScheduleView {
     const paused = reader.u8()
     expectEnd(reader, end)
     if (paused > 1) throw malformed(`the pause of a schedule must be 0 or 1, got ${paused}`)
-    outcome.status = schedule === undefined ? STATUS.absent : STATUS.ok
-    outcome.revision = schedule?.generation ?? 0
+    setOutcome(outcome, schedule === undefined ? STATUS.absent : STATUS.ok, schedule?.generation)
     if (schedule === undefined || (schedule.ended > 0 && !this.#behaviour.keepsEnded)) return
     schedule.isPaused = paused === 1
     this.version++
@@ -279,8 +275,7 @@ export class ScheduleTable implements Table, ScheduleView {
   #remove({ reader, end, outcome }: Task): void {
     const schedule = this.#schedules.get(readKey(reader))
     expectEnd(reader, end)
-    outcome.status = schedule === undefined ? STATUS.absent : STATUS.ok
-    outcome.revision = schedule?.generation ?? 0
+    setOutcome(outcome, schedule === undefined ? STATUS.absent : STATUS.ok, schedule?.generation)
     if (schedule !== undefined) this.#forget(schedule)
   }
 
@@ -356,8 +351,7 @@ export class ScheduleTable implements Table, ScheduleView {
     const limit = Math.max(1, Math.min(reader.u32(), MOST_PAGE_ENTRIES))
     if (reader.remaining > 0) return false
     const later = this.#sorted().filter(({ key }) => compareKeys(key, after) > 0)
-    reply.u8(STATUS.ok)
-    reply.u53(0)
+    beginAnswer(reply, STATUS.ok)
     const head = reply.length
     reply.u8(0)
     reply.u32(0)

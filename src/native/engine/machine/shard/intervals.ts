@@ -38,6 +38,7 @@ import { readHeldRanges } from '../../../format/command/range.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import { shiftBetween } from '../table/calendar.ts'
 import type { IntervalView, SealedInterval } from '../table/leader-view.ts'
+import { setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, TABLE, type Table, type Task } from '../table/table.ts'
 import type { DatedSessions } from './dated-sessions.ts'
 import { IntervalRecords } from './interval-records.ts'
@@ -115,8 +116,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
 
   run(task: Task): void {
     const { kind, reader, end, outcome } = task
-    outcome.status = STATUS.ok
-    outcome.revision = 0
+    setOutcome(outcome, STATUS.ok)
     if (kind === INTERVAL_COMMAND.own) this.#own(readIntervals(reader, end), task)
     else if (kind === INTERVAL_COMMAND.assign) this.#assign(readIntervals(reader, end), task)
     else if (kind === INTERVAL_COMMAND.retake) this.#retake(readHandover(reader), readIntervals(reader, end), task)
@@ -165,8 +165,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   }
 
   check({ outcome }: Task): void {
-    outcome.status = STATUS.unsupported
-    outcome.revision = 0
+    setOutcome(outcome, STATUS.unsupported)
   }
 
   apply(task: Task): void {

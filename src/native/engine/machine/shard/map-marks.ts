@@ -4,14 +4,7 @@ import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes
 import { isTroupeError } from '../../../../base/error.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { MapMark } from '../../../../contract/contract.ts'
-import {
-  COMMAND_HEAD_BYTES,
-  expectEnd,
-  type Outcome,
-  QUERY,
-  readCondition,
-  STATUS,
-} from '../../../format/command/command.ts'
+import { COMMAND_HEAD_BYTES, expectEnd, QUERY, readCondition, STATUS } from '../../../format/command/command.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import {
@@ -27,6 +20,7 @@ import {
 import { Barred } from '../key-value/barred.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import { type CalendarState, dateOf } from '../table/calendar.ts'
+import { setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, TABLE, type Table, type Task } from '../table/table.ts'
 import type { IntervalTable } from './intervals.ts'
 
@@ -64,15 +58,15 @@ export class MapMarkTable implements Table {
     if (level >= LOSSLESS_LEVEL && kind === MARK_COMMAND.mark) this.#mark(task)
     else if (level >= LOSSLESS_LEVEL && kind === MARK_COMMAND.convey) this.#convey(task)
     else if (level >= STRICT_LEVEL && kind === MARK_COMMAND.conveySince) this.#conveySince(task)
-    else answer(task.outcome, STATUS.unsupported)
+    else setOutcome(task.outcome, STATUS.unsupported)
   }
 
   check({ kind, level, reader, end, outcome }: Task): void {
-    answer(outcome, STATUS.unsupported)
+    setOutcome(outcome, STATUS.unsupported)
     if (kind !== MARK_COMMAND.expectStep || level < STRICT_LEVEL) return
     const [map, step] = [reader.text(KEY_LIMIT_BYTES), reader.u53()]
     expectEnd(reader, end)
-    answer(outcome, this.#marks.get(map)?.step === step ? STATUS.ok : STATUS.fenced)
+    setOutcome(outcome, this.#marks.get(map)?.step === step ? STATUS.ok : STATUS.fenced)
   }
 
   apply(task: Task): void {
@@ -120,15 +114,15 @@ export class MapMarkTable implements Table {
   #mark({ reader, end, time, outcome }: Task): void {
     const marks = readMarks(reader, end)
     expectEnd(reader, end)
-    answer(outcome, STATUS.ok)
+    setOutcome(outcome, STATUS.ok)
     for (const [map, mark] of marks) {
       const present = this.#marks.get(map)
-      if (present === undefined && this.#marks.size >= MOST_MARKS) answer(outcome, STATUS.full)
-      else if (mark.step < (present?.step ?? 0)) answer(outcome, STATUS.fenced)
+      if (present === undefined && this.#marks.size >= MOST_MARKS) setOutcome(outcome, STATUS.full)
+      else if (mark.step < (present?.step ?? 0)) setOutcome(outcome, STATUS.fenced)
       else {
         this.#set([map, mark])
         if (mark.state === 'converted') this.#ports.keyValue.forget(map, time)
-        if (mark.state === 'frozen' && this.#ports.hasLeasedKeys(map)) answer(outcome, STATUS.conflict)
+        if (mark.state === 'frozen' && this.#ports.hasLeasedKeys(map)) setOutcome(outcome, STATUS.conflict)
       }
     }
   }
@@ -146,7 +140,7 @@ export class MapMarkTable implements Table {
     if (end < reader.at) throw malformed('a `convey` must end with its step')
     const mark = this.#marks.get(readMap(new ByteReader(reader.bytes, reader.at, end)))
     const step = new ByteReader(reader.bytes, end, task.end).u53()
-    if (mark?.state !== 'filling' || mark.step !== step) answer(outcome, STATUS.fenced)
+    if (mark?.state !== 'filling' || mark.step !== step) setOutcome(outcome, STATUS.fenced)
     else this.#passing(() => this.#ports.keyValue.operate({ ...task, kind: KEY_COMMAND.put, end }))
   }
 
@@ -178,9 +172,4 @@ export class MapMarkTable implements Table {
 function readMap(body: ByteReader): string {
   readCondition(body)
   return body.text(KEY_LIMIT_BYTES)
-}
-
-function answer(outcome: Outcome, status: number): void {
-  outcome.status = status
-  outcome.revision = 0
 }

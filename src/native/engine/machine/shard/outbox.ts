@@ -18,6 +18,7 @@ import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Part } from '../../../format/command/transaction.ts'
 import type { Lane, OutboxView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 
 /** Which part of the outbox a blocked lane may fill: a sixteenth, so that the others have room. */
@@ -189,21 +190,18 @@ export class OutboxTable implements Table, OutboxView {
 
   run(task: Task): void {
     const { kind, reader, end, outcome } = task
-    outcome.status = STATUS.unsupported
-    outcome.revision = 0
+    setOutcome(outcome, STATUS.unsupported)
     if (kind !== COMMAND.relayed) return
     const lane = { shard: reader.u32(), name: reader.text(KEY_LIMIT_BYTES) }
     const sequence = reader.u53()
     expectEnd(reader, end)
     const sent = this.#lanes.get(keyOf(lane))
-    outcome.status = this.#drop(sent, sequence) ? STATUS.ok : STATUS.absent
-    outcome.revision = sequence
+    setOutcome(outcome, this.#drop(sent, sequence) ? STATUS.ok : STATUS.absent, sequence)
     if (sent?.pending.length === 0 && task.level >= CORRECTED_LEVEL) this.#forget(sent)
   }
 
   check({ kind, reader, end, outcome, level }: Task): void {
-    outcome.status = STATUS.unsupported
-    outcome.revision = 0
+    setOutcome(outcome, STATUS.unsupported)
     if (kind !== COMMAND.emit) return
     const shard = reader.u32()
     const inner = reader.u8()

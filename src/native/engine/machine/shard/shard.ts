@@ -53,6 +53,7 @@ import type { LeaderView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import type { Executor } from '../table/on-calendar.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
+import { setOutcome } from '../table/reply.ts'
 import { TABLE, type Task, tableOf } from '../table/table.ts'
 import { runApart, runTogether, writeOutcome } from './bundle.ts'
 import { foreseeSets } from './forecast.ts'
@@ -675,8 +676,7 @@ export class Shard implements Machine {
   #endSession(reader: ByteReader, end: number): void {
     const session = reader.u53()
     expectEnd(reader, end)
-    this.#outcome.status = this.#sessions.dated.end(session) ? STATUS.ok : STATUS.absent
-    this.#outcome.revision = 0
+    setOutcome(this.#outcome, this.#sessions.dated.end(session) ? STATUS.ok : STATUS.absent)
   }
 
   #restorePart(reader: ByteReader, end: number): void {
@@ -685,8 +685,7 @@ export class Shard implements Machine {
     if (step === undefined) return
     expectEnd(reader, end)
     const { status, revision } = this.#restore.run(step, this.#task)
-    this.#outcome.status = status
-    this.#outcome.revision = revision
+    setOutcome(this.#outcome, status, revision)
   }
 
   /** Replaces the state by an empty one, whose revisions go on. */
@@ -704,8 +703,7 @@ export class Shard implements Machine {
   }
 
   #fail(status: number): void {
-    this.#outcome.status = status
-    this.#outcome.revision = 0
+    setOutcome(this.#outcome, status)
     this.#outcome.extra = undefined
   }
 
@@ -744,15 +742,13 @@ function runRelayed(task: OuterTask, outbox: OutboxTable, run: Run): void {
   task.source = shard
   const next = outbox.nextOf(source)
   if (sequence !== next || outbox.exceedsLimit(source)) {
-    outcome.status = sequence < next ? STATUS.duplicate : STATUS.conflict
-    outcome.revision = next
+    setOutcome(outcome, sequence < next ? STATUS.duplicate : STATUS.conflict, next)
     return
   }
   run(kind, reader, end)
   if (outcome.status === STATUS.full) return
   outbox.admit(source)
-  outcome.status = STATUS.ok
-  outcome.revision = sequence
+  setOutcome(outcome, STATUS.ok, sequence)
 }
 
 /** Executes a command from the outbox of another shard, once and in the order of its lane; see `Inbox`. */
@@ -767,13 +763,11 @@ function runCarried(task: OuterTask, { inbox }: OutboxTable, run: Run): void {
   task.source = shard
   if (!inbox.isNext(source, { sequence, previous }, task.level)) {
     const last = inbox.lastOf(source)
-    outcome.status = sequence <= last ? STATUS.duplicate : STATUS.conflict
-    outcome.revision = last
+    setOutcome(outcome, sequence <= last ? STATUS.duplicate : STATUS.conflict, last)
     return
   }
   run(kind, reader, end)
   if (outcome.status === STATUS.full) return
   inbox.admit(source, sequence)
-  outcome.status = STATUS.ok
-  outcome.revision = sequence
+  setOutcome(outcome, STATUS.ok, sequence)
 }

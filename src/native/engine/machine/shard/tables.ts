@@ -31,6 +31,7 @@ import type { LeaderView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import { type Executor, onCalendar } from '../table/on-calendar.ts'
 import type { PieceStore } from '../table/pieces.ts'
+import { setOutcome } from '../table/reply.ts'
 import { type FrozenTable, type Renewal, type ShardServices, type Table, type Task, tableOf } from '../table/table.ts'
 import type { RecordLog } from '../topic/record-log.ts'
 import { TopicTable } from '../topic/topic.ts'
@@ -278,8 +279,7 @@ class EmptyTable implements Table {
   }
 
   run(task: Task): void {
-    task.outcome.status = STATUS.unsupported
-    task.outcome.revision = 0
+    setOutcome(task.outcome, STATUS.unsupported)
   }
 
   check(task: Task): void {

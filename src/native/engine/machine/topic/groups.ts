@@ -15,6 +15,7 @@ import {
   TOPIC_COMMAND,
 } from '../../../format/command/topic.ts'
 import { limitAt, type MachineLimits } from '../table/limits.ts'
+import { setOutcome } from '../table/reply.ts'
 import type { ShardServices, Task } from '../table/table.ts'
 import { ConsumerGroup } from './group.ts'
 
@@ -85,8 +86,7 @@ export class ConsumerGroups {
       this.#leave(group, lease, { time, level }, kept)
       if (!group.leases.has(lease)) this.#unrelate(lease, group)
     }
-    outcome.status = isMember ? STATUS.ok : STATUS.absent
-    outcome.revision = group?.generation ?? 0
+    setOutcome(outcome, isMember ? STATUS.ok : STATUS.absent, group?.generation)
   }
 
   #yield({ reader, end, time, outcome }: Task): void {
@@ -99,8 +99,7 @@ export class ConsumerGroups {
       group.yield(lease, upTo, this.#services.revise(time))
       this.#announce(group)
     }
-    outcome.status = isMember ? STATUS.ok : STATUS.fenced
-    outcome.revision = group?.generation ?? 0
+    setOutcome(outcome, isMember ? STATUS.ok : STATUS.fenced, group?.generation)
   }
 
   #keep({ reader, end, outcome, level }: Task): void {
@@ -110,8 +109,7 @@ export class ConsumerGroups {
     expectEnd(reader, end)
     const isAllowed = group !== undefined && (group.has(lease) || (lease === 0 && level >= STRICT_LEVEL))
     if (isAllowed) group.keepMs = keepMs
-    outcome.status = isAllowed ? STATUS.ok : STATUS.fenced
-    outcome.revision = group?.generation ?? 0
+    setOutcome(outcome, isAllowed ? STATUS.ok : STATUS.fenced, group?.generation)
   }
 
   #deleteGroup({ reader, end, time, outcome }: Task): void {

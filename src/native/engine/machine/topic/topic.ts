@@ -22,6 +22,7 @@ import {
 } from '../../../format/command/topic.ts'
 import type { KnownPosition, TopicFollower, TopicView } from '../table/leader-view.ts'
 import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { beginAnswer, setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { ConsumerGroups, type Moment } from './groups.ts'
 import { Partition } from './partition.ts'
@@ -176,8 +177,7 @@ export class TopicTable implements Table, TopicView {
     if (kind === TOPIC_QUERY.offsets) return this.#offsets(reader, reply)
     if (kind === TOPIC_QUERY.count) {
       const count = this.countFrom(readName(reader), readPartition(reader), reader.u53())
-      reply.u8(STATUS.ok)
-      reply.u53(count)
+      beginAnswer(reply, STATUS.ok, count)
       return true
     }
     if (kind === TOPIC_QUERY.group) return this.#groups.queryOne(reader, reply)
@@ -334,8 +334,7 @@ export class TopicTable implements Table, TopicView {
     const name = readName(reader)
     expectEnd(reader, end)
     const topic = this.#topics.get(name)
-    outcome.status = topic === undefined ? STATUS.absent : STATUS.ok
-    outcome.revision = 0
+    setOutcome(outcome, topic === undefined ? STATUS.absent : STATUS.ok)
     for (const { log } of topic?.partitions?.values() ?? []) outcome.revision += log.count
     this.#forget(name)
     this.#groups.deleteOf(name, level >= CORRECTED_LEVEL ? time : undefined)
@@ -390,8 +389,7 @@ export class TopicTable implements Table, TopicView {
     const limit = Math.min(reader.u32(), MOST_FETCH_BYTES)
     if (reader.remaining > 0) return false
     const { records, count, next } = this.read(topic, partition, offset, limit)
-    reply.u8(STATUS.ok)
-    reply.u53(next)
+    beginAnswer(reply, STATUS.ok, next)
     reply.u32(count)
     reply.raw(records)
     return true
@@ -510,8 +508,7 @@ function sectionOf(kind: number, encode: (writer: ByteWriter) => void): Uint8Arr
 }
 
 function refuse({ outcome }: Task): void {
-  outcome.status = STATUS.unsupported
-  outcome.revision = 0
+  setOutcome(outcome, STATUS.unsupported)
 }
 
 const MOST_PAGE_ENTRIES = 1000
@@ -533,8 +530,7 @@ function answerPage(reader: ByteReader, reply: ByteWriter, names: SortedNames, l
     last = some.at(-1)
   }
   const page = following.slice(0, limit)
-  reply.u8(STATUS.ok)
-  reply.u53(0)
+  beginAnswer(reply, STATUS.ok)
   reply.u8(following.length > page.length ? 1 : 0)
   reply.u32(page.length)
   for (const name of page) listing.encode(name)
