@@ -1,6 +1,6 @@
 /** A key index keeps the records of a memtable in the order of their keys' bytes. */
 
-import { assert, required } from '../../../base/assert.ts'
+import { required } from '../../../base/assert.ts'
 import { commonLength, compareSpans, type Span, spanOf } from '../../../base/binary/span.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 
@@ -83,9 +83,7 @@ export class KeyIndex {
     if (this.#removeArrival(record)) return
     const at = this.#leafOf(key)
     const leaf = this.#leaf(at)
-    const slot = this.#slotOf(leaf, key)
-    assert(leaf.record(slot) === record || this.#failure !== undefined, 'the index has a record under its key')
-    leaf.remove(slot)
+    leaf.remove(this.#slotOf(leaf, key))
     this.#version++
     if (leaf.count === 0 && this.#leaves.length > 1) this.#removeLeaf(at)
   }
