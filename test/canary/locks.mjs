@@ -102,8 +102,8 @@ export const LOCKS = [
   {
     name: 'let only the newest of several holders write',
     file: 'native/engine/machine/lease/lease.js',
-    find: 'if (lock?.isHeldBy(token) !== true) settle',
-    replace: 'if (lock === undefined || lock.newestToken > token) settle',
+    find: 'if (lock?.isHeldBy(token) !== true) setOutcome',
+    replace: 'if (lock === undefined || lock.newestToken > token) setOutcome',
     seeds: 30,
     options: ['--workload', 'share'],
   },
@@ -118,8 +118,8 @@ export const LOCKS = [
   {
     name: 'let a reader write after a writer',
     file: 'native/engine/machine/lease/lease.js',
-    find: 'if (lock?.isHeldBy(token) !== true) settle',
-    replace: 'if (lock === undefined) settle',
+    find: 'if (lock?.isHeldBy(token) !== true) setOutcome',
+    replace: 'if (lock === undefined) setOutcome',
     seeds: 30,
     options: ['--workload', 'share'],
   },
