@@ -10,6 +10,7 @@ import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { isTroupeError } from '../../src/base/error.ts'
 import { open } from '../../src/platform/open.ts'
+import { blocks } from '../guide/blocks.ts'
 import { endAll, OsProcess, root, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { AWAY, outlasting } from './denial.ts'
@@ -377,6 +378,13 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
     }
     const lossy = troupe.map(defineMap<unknown>('notes')).set('b', new Map())
     await expect(lossy).rejects.toMatchObject({ code: 'UNSERIALIZABLE' })
+  })
+
+  test.each(['guide', 'reference'])('the SQL in the %s runs, and sends a message', async (part) => {
+    const troupe = await connect(undefined, { codec: 'json' })
+    const samples = blocks(`docs/${part}/engines/postgres.md`, 'sql').join('')
+    await server.run(samples.replaceAll('troupe.', `test_${tests}.`))
+    expect(await troupe.queue(defineQueue('orders')).stats()).toMatchObject({ waiting: 1 })
   })
 
   test("a key that an operator's index refuses fails alone, and other keys that are written with it are stored", async () => {

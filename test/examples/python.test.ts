@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
 import type { Answers } from '../../src/tool/server/schema/answer/table.ts'
+import { blocks } from '../guide/blocks.ts'
 import { endAll, freePorts, main, OsProcess, root, until } from '../process/os-process.ts'
 
 const HAS_PYTHON = spawnSync('python3', ['--version']).status === 0
@@ -104,3 +105,23 @@ except TroupeError as error:
     expect((await python.ended).stdout.trim()).toBe('TOO_LARGE')
   },
 )
+
+test.skipIf(!HAS_PYTHON)('the worker of the guide on other languages answers a request', async () => {
+  const [listen = '', http = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+  const node = new OsProcess(process.execPath, [main, 'start', '--listen', listen, '--http', http], SECRET)
+  await until(async () => (await fetch(`http://${http}/writable`).catch(() => undefined))?.ok === true)
+  const [sample = ''] = blocks('docs/guide/operate/other-languages.md', 'python')
+  const program = `make_pdf = "{}.pdf".format\n${sample.replace(/http:[^"]+/g, `http://${http}`)}`
+  const worker = new OsProcess('python3', ['-B', '-c', program], {
+    PYTHONPATH: join(root, 'examples', 'python'),
+    TOKEN: await token(['consume:queue:invoices', 'write:queue:emails']),
+    no_proxy: '*',
+  })
+  const answer = await fetch(`http://${http}/api/request?queue=invoices&wait=25s`, {
+    method: 'POST',
+    headers: { authorization: `Bearer ${await token(['admin'])}`, 'content-type': 'application/json' },
+    body: JSON.stringify({ value: { order: 7 } }),
+  })
+  expect(await answer.json()).toMatchObject({ result: '7.pdf' })
+  await Promise.all([worker.end(), node.end()])
+})

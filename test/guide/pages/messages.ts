@@ -21,7 +21,8 @@ export const MESSAGES: Pages = {
     prints: ['welcome for ann@example.org'],
   },
   'docs/guide/messages/queues.md': {
-    end: `${untilLeft('emails', 2)}; await worker.drain(); ${CLOSE}`,
+    reader: 'async function saveViews(_: string[]) {}',
+    end: `${untilLeft('views', 0)}; ${untilLeft('emails', 2)}; await worker.drain(); ${CLOSE}`,
     // The priority of the second message may let it overtake the first.
     prints: Array(2).fill(expect.stringMatching(/^sending to (ann@example.org|eve)$/)),
   },
