@@ -21,9 +21,13 @@ export const ACTORS: Pages = {
   },
   'docs/guide/actors/supervision.md': { end: CLOSE, prints: ['1', '1', 'to ann'] },
   'docs/guide/actors/entities.md': {
+    reader:
+      'const fetch = async (_: string, { headers }: RequestInit) => ({ ok: new Headers(headers).has("idempotency-key") })',
     end: `
       ${CLOSE}
-      const next = await open({ dataDir: './data', entities: [cartV2, concert, account] })
+      const next = await open({ dataDir: './data', entities: [cartV2, concert, account, customer] })
+      await next.entity(customer, 'ann').charge()
+      console.log((await next.entities(customer).inspect('ann'))?.state)
       await next.entity(cartV2, 'ann').add('rice')
       console.log((await next.entities(cartV2).inspect('ann'))?.state)
       await next.entity(concert, 'friday').book('ann')
@@ -33,6 +37,7 @@ export const ACTORS: Pages = {
       '1',
       "[ 'tea' ]",
       "ann { items: [ 'tea', 'jam' ] }",
+      '{ isPaid: true }',
       "{ items: [ 'tea', 'jam', 'rice' ], currency: 'EUR' }",
       'not enough money',
     ],

@@ -5,13 +5,15 @@ export const WORKFLOWS: Pages = {
     reader: `
       async function charge(cents: number, _: { idempotencyKey: string; signal: AbortSignal }) { return 'charged ' + cents }
       async function load(_: string) {}
+      async function verify(_: string): Promise<string> { throw new Declined() }
       async function askManager(_: string) {}
       async function priceAt(shop: string, item: string) { return item.length + (shop === 'north' ? 1 : 0) }
       const billed: number[] = []
       async function bill(month: number) { billed.push(month) }`,
     end: `
       ${CLOSE}
-      const again = await open({ dataDir: './data', workflows: [approval, payment, quote, basket, subscription, importer] })
+      const again = await open({ dataDir: './data', workflows: [approval, payment, quote, basket, subscription, importer, renewal] })
+      console.log(await (await again.workflow(renewal).start('4242')).result())
       const imported = await again.workflow(importer).start(['a', 'b'])
       await imported.result()
       console.log((await imported.status())?.progress)
@@ -21,7 +23,7 @@ export const WORKFLOWS: Pages = {
       await again.workflow(subscription).start(1)
       while (billed.length === 0) ${WAIT}
       await again.close()`,
-    prints: ['shipped a parcel of tea', 'completed', '{ done: 2, total: 2 }', 'true', 'charged 500', '3 4'],
+    prints: ['shipped a parcel of tea', 'completed', 'declined', '{ done: 2, total: 2 }', 'true', 'charged 500', '3 4'],
   },
   'docs/guide/workflows/sagas.md': {
     reader: `
@@ -43,7 +45,20 @@ export const WORKFLOWS: Pages = {
       ${CLOSE}`,
     prints: ['unbooked hotel in Rome', 'unbooked flight to Rome', 'no car is left', '2', 'locked the van', 'CANCELLED'],
   },
-  'docs/guide/workflows/updates.md': { end: CLOSE, prints: ['300', 'false'] },
+  'docs/guide/workflows/updates.md': {
+    reader: `
+      import { memoryDriver } from 'troupe'
+      const priceOf = (item: string) => item.length`,
+    end: `
+      const other = await open({ driver: memoryDriver(), workflows: [basket] })
+      const filled = await other.workflow(basket).start(undefined)
+      console.log(await filled.update(add, 'tea'))
+      await filled.signal('closed')
+      await filled.result()
+      await other.close()
+      ${CLOSE}`,
+    prints: ['300', 'false', '3'],
+  },
   'docs/guide/workflows/streams.md': {
     reader: `
       let asked = 0
@@ -73,19 +88,21 @@ export const WORKFLOWS: Pages = {
   'docs/guide/workflows/operate.md': {
     reader: `
       const done = new Set<string>()
+      async function alert(text: string) { console.log(text) }
       async function check(_: string) { done.add('check') }
       async function reserve(_: string) { done.add('reserve') }`,
     end: `
       await again.result()
       await troupe.workflows.summary()
       console.log(status?.id, events[0]?.type, ...done, (await again.status())?.version)
-      ${CLOSE}`,
+      ${CLOSE}
+      await monitoring`,
     prints: ['order-8', 'order-7 start check reserve 2'],
   },
   'docs/reference/workflows/workflows.md': {
     reader: `
       import { memoryDriver } from 'troupe'
-      async function pay(_cents: number, _key: string): Promise<string> { throw new Declined() }
+      async function pay(_cents: number, _key: string) { return 'paid' }
       async function remind(_: string) {}
       async function priceOf(item: string) { return item.length }`,
     end: `
@@ -97,7 +114,7 @@ export const WORKFLOWS: Pages = {
       console.log(await (await other.workflow(purchase).start('tea', { id: 'a' })).result())
       console.log(await (await other.workflow(review).startAndSignal('review-a', { item: 'tea' }, 'rated', 4)).result())
       await other.close()`,
-    prints: ['true', 'copying page 0', 'declined', '3', 'tea: 4 stars'],
+    prints: ['true', 'copying page 0', 'paid', '3', 'tea: 4 stars'],
   },
   'docs/guide/workflows/from-temporal.md': { end: CLOSE, prints: ['Hello, Ann'] },
   'docs/reference/workflows/sagas.md': {
