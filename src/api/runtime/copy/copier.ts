@@ -16,7 +16,7 @@ export interface CopySteps<Key> {
   /** Yields the keys of the source, anew for each pass. */
   batches(phase: 'copying' | 'verifying'): AsyncIterable<readonly Key[]>
   write(batch: readonly Key[]): Promise<unknown>
-  /** Reads copies back, and writes those again that differ. Resolves with true if there were any. */
+  /** Reads copies back, and writes those again that differ. Resolves with true if they need another pass. */
   repair(batch: readonly Key[], pass: number): Promise<boolean>
   /** The error for copies that still differ after the last pass. */
   unsettled(): Error

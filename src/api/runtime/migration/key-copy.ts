@@ -25,12 +25,18 @@ export class KeyCopy {
   /** The keys that were read from each map of the target. Keys that expire are left out, because they end at any time. */
   readonly #digests = new Map<string, Digest>()
   readonly #expiring = new Set<string>()
+  /** How long the last three writes took. No repair avoids a delay that all of them had. */
+  #writesMs: readonly Millis[] = [0, 0, 0]
 
   constructor(ports: MigrationPorts, load: Load) {
     this.#ports = ports
     this.#source = migrationOf(ports.source)
     this.#target = migrationOf(ports.target)
-    this.#load = load
+    this.#load = async (items) => {
+      const began = ports.clock.now()
+      await load(items)
+      this.#writesMs = [...this.#writesMs.slice(1), ports.clock.now() - began]
+    }
   }
 
   async copy({ isAll, maps }: Changes): Promise<void> {
@@ -135,7 +141,7 @@ export class KeyCopy {
 
   /**
    * A delay between the read and the write of a key postpones the expiry of its copy. So keys that expire are compared
-   * with the source again. Each pass allows more, because all writes of a target may be slow.
+   * with the source again. Each pass allows more, because the delays of a slow target vary.
    */
   async #repair(batch: readonly MovedKey[], pass: number, digest: Digest): Promise<boolean> {
     const { call, clock } = this.#ports
@@ -145,7 +151,7 @@ export class KeyCopy {
       this.#target.find(batch, call),
       hasTtl ? this.#source.find(batch, call) : batch,
     ])
-    const slack = TTL_SLACK_MS * 2 ** pass + clock.now() - began
+    const slack = TTL_SLACK_MS * 2 ** pass + Math.min(...this.#writesMs) + clock.now() - began
     const wrong: MovedKey[] = []
     for (const [at, { map, key, value, ttl, revision }] of batch.entries()) {
       const [copy, original] = [required(copies[at], 'a copy'), required(originals[at], 'its original')]
@@ -158,7 +164,8 @@ export class KeyCopy {
       if (Math.abs(timeLeftOf(copy) - timeLeftOf(original)) > slack) wrong.push(original)
     }
     if (wrong.length > 0) await this.#load(wrong)
-    return wrong.length > 0
+    // No delay spoils a deletion, and programs may delete further keys during each pass.
+    return wrong.some(({ value }) => value !== undefined)
   }
 }
 
@@ -209,9 +216,9 @@ function timeLeftOf({ value, ttl = Number.POSITIVE_INFINITY }: MovedKey): Millis
 
 function isCopy(copy: MovedKey | undefined, { value, ttl, revision }: MovedKey): boolean {
   if (copy?.value === undefined || value === undefined) return copy?.value === value
-  const endsAlike =
+  const expiresAlike =
     copy.ttl === undefined || ttl === undefined ? copy.ttl === ttl : Math.abs(copy.ttl - ttl) <= TTL_SLACK_MS
-  return endsAlike && copy.revision > revision && equalBytes(copy.value, value)
+  return expiresAlike && copy.revision > revision && equalBytes(copy.value, value)
 }
 
 function isSameValue(one: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
