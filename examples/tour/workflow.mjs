@@ -10,13 +10,13 @@ const order = defineWorkflow('order', async (run) => {
 })
 
 const troupe = await open({ workflows: [order] })
-const patient = { timeout: 60_000 }
-const started = await troupe.workflow(order).start(undefined, { id: 'order-7', ...patient })
+const options = { timeout: 60_000 }
+const started = await troupe.workflow(order).start(undefined, { id: 'order-7', ...options })
 
-if (process.argv[2] === 'cancel') await started.cancel(patient)
+if (process.argv[2] === 'cancel') await started.cancel(options)
 else {
   const busy = ['queued', 'running']
-  while (busy.includes((await started.status(patient))?.state ?? '')) await sleep(100)
+  while (busy.includes((await started.status(options))?.state ?? '')) await sleep(100)
   process.kill(process.pid, 'SIGKILL')
 }
 

@@ -19,8 +19,8 @@ import { endOfCall, isPromise, within } from '../data/waiting.ts'
  * the first failure, and doubles with each further one up to an hour.
  *
  * @example
- * const patient = exponentialDelay({ first: '1s', most: '1m' })
- * defineQueue('mail', { retry: (error, attempt, random) => (error instanceof BadAddress ? 'reject' : patient(error, attempt, random)) })
+ * const backoff = exponentialDelay({ first: '1s', most: '1m' })
+ * defineQueue('mail', { retry: (error, attempt, random) => (error instanceof BadAddress ? 'reject' : backoff(error, attempt, random)) })
  */
 export type RetryPolicy<Time = Millis> = (error: unknown, attempt: number, random: Random) => Time | 'reject'
 

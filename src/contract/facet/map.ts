@@ -60,7 +60,7 @@ export interface KeyReadOptions extends ReadOptions {
 export interface ExpiryOptions<Time = Millis> {
   /** The time to live: the key expires this long after the write. */
   readonly ttl?: Time
-  /** Whether a present key keeps its own end, or its lack of one. `ttl` then counts only for a new key. */
+  /** Whether a present key keeps its expiry, or its lack of one. `ttl` then counts only for a new key. */
   readonly keepTtl?: boolean
 }
 
@@ -267,7 +267,7 @@ export type Change =
       readonly headers?: Readonly<Record<string, string>>
     }
   | {
-      /** The key's time has ended, or its map is a cache and has dropped it. */
+      /** The key has expired, or its map is a cache and has dropped it. */
       readonly type: 'expired'
       readonly key: string
       readonly revision: Revision

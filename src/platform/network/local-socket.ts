@@ -34,7 +34,7 @@ export async function openLocalSocket(key: string, owner: LocalSocketOwner): Pro
   const admit = (): void => {
     if (failed.aborted) throw new TroupeError('DIRECTORY_IN_USE', `the node has stopped: ${failed.reason}`)
   }
-  const reception = new IncomingHandshakes({
+  const incoming = new IncomingHandshakes({
     handshake: () => handshakeOf('listener', key, { role: 'peer', node, cluster, admit }),
     done: (socket, result) => {
       if (result.type === 'accepted') owner.accept(channelOver(socket, result.agreement))
@@ -44,10 +44,10 @@ export async function openLocalSocket(key: string, owner: LocalSocketOwner): Pro
     tls: undefined,
     limits: NETWORK_LIMITS,
   })
-  const server = await listenLocally(socketPath(key), (socket) => reception.answer(socket))
+  const server = await listenLocally(socketPath(key), (socket) => incoming.answer(socket))
   return () => {
     server.close()
-    reception.close()
+    incoming.close()
   }
 }
 

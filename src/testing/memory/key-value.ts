@@ -44,7 +44,7 @@ interface Stored {
   readonly value: Uint8Array
   readonly revision: Revision
   /** The key's place among those that expire. Its priority is the time of the key's expiry. */
-  readonly expiresAt: HeapEntry<Place> | undefined
+  readonly expiry: HeapEntry<Place> | undefined
 }
 
 interface Place {
@@ -246,12 +246,12 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     guards.delete(key)
     const former = records.get(key)
     if (former === undefined) keys.splice(positionOf(keys, key), 0, key)
-    const expiresAt =
-      options.keepTtl === true && former !== undefined ? former.expiresAt : this.#newExpiry({ map, key }, options.ttl)
-    if (former?.expiresAt !== undefined && former.expiresAt !== expiresAt) this.#expiries.remove(former.expiresAt)
+    const expiry =
+      options.keepTtl === true && former !== undefined ? former.expiry : this.#newExpiry({ map, key }, options.ttl)
+    if (former?.expiry !== undefined && former.expiry !== expiry) this.#expiries.remove(former.expiry)
     const stored = { value: value.slice(), revision: this.#nextRevision() }
     records.delete(key)
-    records.set(key, { ...stored, expiresAt })
+    records.set(key, { ...stored, expiry })
     this.#history.add(map, { type: 'set', key, ...stored, cursor: `${stored.revision}`, ...headersOf(options.trace) })
     return stored.revision
   }
@@ -314,9 +314,9 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     return answer()
   }
 
-  #entryOf({ value, revision, expiresAt }: Stored): Omit<StoredValue, 'receipt'> {
+  #entryOf({ value, revision, expiry }: Stored): Omit<StoredValue, 'receipt'> {
     const entry = { value: value.slice(), revision }
-    return expiresAt === undefined ? entry : { ...entry, ttl: Math.max(1, Math.ceil(expiresAt.priority - this.#now)) }
+    return expiry === undefined ? entry : { ...entry, ttl: Math.max(1, Math.ceil(expiry.priority - this.#now)) }
   }
 
   #drop(map: string, key: string, type: 'delete' | 'expired', trace?: TracedCall): Revision | undefined {
@@ -325,7 +325,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     if (table === undefined || stored === undefined) return undefined
     table.records.delete(key)
     table.keys.splice(positionOf(table.keys, key), 1)
-    if (stored.expiresAt !== undefined) this.#expiries.remove(stored.expiresAt)
+    if (stored.expiry !== undefined) this.#expiries.remove(stored.expiry)
     const revision = this.#nextRevision()
     this.#history.add(map, { type, key, revision, cursor: `${revision}`, ...headersOf(trace) })
     return revision
@@ -336,9 +336,9 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   }
 
   #newExpiry(place: Place, ttl: Millis | undefined): HeapEntry<Place> | undefined {
-    const expiresAt = ttl === undefined ? undefined : this.#expiries.add(place, this.#now + ttl)
-    if (expiresAt?.position === 0) this.#wakeAtNextExpiry()
-    return expiresAt
+    const expiry = ttl === undefined ? undefined : this.#expiries.add(place, this.#now + ttl)
+    if (expiry?.position === 0) this.#wakeAtNextExpiry()
+    return expiry
   }
 
   /** Removes the expired keys. Each call does so first, and a timer does so for the watches. */

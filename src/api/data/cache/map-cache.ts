@@ -50,7 +50,7 @@ export class CachedEntry {
   readonly revision: Revision
   readonly receipt: Receipt
   /** The earliest time at which the key can expire; Infinity if it does not. */
-  readonly endsAt: Millis
+  readonly expiresAt: Millis
   readonly bytes: number
   readonly lease: ShardLease
   readonly tick: number
@@ -66,7 +66,7 @@ export class CachedEntry {
     this.revision = stored?.revision ?? 0n
     this.receipt = found.receipt
     // Drivers round the remaining time up.
-    this.endsAt = askedAt + (stored?.ttl ?? Number.POSITIVE_INFINITY) - 1
+    this.expiresAt = askedAt + (stored?.ttl ?? Number.POSITIVE_INFINITY) - 1
     this.bytes = ENTRY_BYTES + 2 * key.length + (this.value?.bytes ?? 0)
     this.lease = lease
     this.tick = tick
@@ -107,7 +107,7 @@ export class MapCache {
     const entry = this.#entries.get(key)
     if (entry === undefined) return undefined
     const { lease } = entry
-    if (entry.tick < lease.since || now >= entry.endsAt || entry.ageAt(now) > boundMs) return undefined
+    if (entry.tick < lease.since || now >= entry.expiresAt || entry.ageAt(now) > boundMs) return undefined
     entry.isUsed = true
     lease.usedAt = now
     return entry

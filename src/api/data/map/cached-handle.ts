@@ -90,11 +90,11 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
   }
 
   #copy(entry: CachedEntry, now: Millis): Unchecked {
-    const { revision, endsAt } = entry
+    const { revision, expiresAt } = entry
     const value = entry.value?.copy(this.#parts.codec)
     const receipt = cachedReceipt(entry.receipt, entry.ageAt(now))
-    if (endsAt === Number.POSITIVE_INFINITY) return { value, revision, receipt }
-    return { value, revision, receipt, ttl: Math.ceil(endsAt - now) }
+    if (expiresAt === Number.POSITIVE_INFINITY) return { value, revision, receipt }
+    return { value, revision, receipt, ttl: Math.ceil(expiresAt - now) }
   }
 
   async #load(key: string, options: Checked<GetOptions>): Promise<Answer<Value>> {

@@ -96,7 +96,7 @@ function ownConfiguration(
   return voters.every((voter) => voter === node) ? last : undefined
 }
 
-function openNewest(disk: Disk, group: GroupId, mending?: RepairOptions): SnapshotFile | undefined {
+function openNewest(disk: Disk, group: GroupId, repair?: RepairOptions): SnapshotFile | undefined {
   const name =
     disk
       .list()
@@ -104,5 +104,5 @@ function openNewest(disk: Disk, group: GroupId, mending?: RepairOptions): Snapsh
       .sort()
       .at(-1) ?? ''
   const named = parseName(name)
-  return named && openSnapshot(disk, { ...named, name }, mending)
+  return named && openSnapshot(disk, { ...named, name }, repair)
 }

@@ -10,8 +10,8 @@ import type { BlockId, BlockShape, ColdStore } from '../../records/cold-store.ts
 export const SEGMENT_BYTES: number = 256 * 1024
 /** The size of a record's offset and time, which come before its content. */
 export const HEAD_BYTES = 16
-/** The distance between marked positions. A search ends by scanning at most this many bytes. */
-const MARK_BYTES = 4096
+/** The distance between the positions in the sparse index. A search ends by scanning at most this many bytes. */
+const INDEX_INTERVAL_BYTES = 4096
 /** Smaller segments stay in memory. */
 const LEAST_COLD_BYTES = 2048
 
@@ -40,7 +40,7 @@ export class TopicSegment {
    * The size of all records that were added, even if they were dropped since. It decides when the next segment begins.
    */
   written = 0
-  readonly #marks: number[] = []
+  readonly #indexed: number[] = []
   /** Where the last record of the segment begins. */
   #last = 0
   #bytes: Uint8Array | undefined
@@ -148,8 +148,8 @@ export class TopicSegment {
       grown.set(present.subarray(0, position))
       this.#use(grown)
     }
-    const last = this.#marks.at(-1)
-    if (last === undefined || position - last >= MARK_BYTES) this.#marks.push(position)
+    const last = this.#indexed.at(-1)
+    if (last === undefined || position - last >= INDEX_INTERVAL_BYTES) this.#indexed.push(position)
     this.#last = position
     this.length = needed
     this.count++
@@ -165,9 +165,9 @@ export class TopicSegment {
    * Finds the position of the first record for which `valueAt` returns at least `target`; `length` if there is none.
    */
   seek(target: number, valueAt: (position: number) => number): number {
-    const marks = this.#marks
-    const mark = binarySearch(marks.length, (at) => valueAt(required(marks[at], 'a position')) >= target)
-    let position = Math.max(this.start, marks[mark - 1] ?? 0)
+    const indexed = this.#indexed
+    const next = binarySearch(indexed.length, (at) => valueAt(required(indexed[at], 'a position')) >= target)
+    let position = Math.max(this.start, indexed[next - 1] ?? 0)
     while (position < this.length && valueAt(position) < target) position = this.endOf(position)
     return position
   }
