@@ -175,6 +175,20 @@ function editDistance(from: string, to: string): number {
   return required(above[to.length], 'a distance')
 }
 
+/** Lets a copy of options inherit the same members as the original, such as the getters of a class. */
+export function inheriting<Copy extends object>(original: object, copy: Copy): Copy {
+  let prototype: object | null = Object.getPrototypeOf(original)
+  if (prototype === Object.prototype) return copy
+  const inherited = {}
+  for (; prototype !== null; prototype = Object.getPrototypeOf(prototype)) {
+    for (const name of Object.getOwnPropertyNames(prototype)) {
+      // Read from the original, because a getter may need its private fields.
+      if (!(name in inherited)) Object.defineProperty(inherited, name, { get: () => Reflect.get(original, name) })
+    }
+  }
+  return Object.setPrototypeOf(copy, inherited)
+}
+
 /** Leaves out the members that are undefined, such as options that nobody gave. It is too slow for hot paths. */
 export function defined<Options extends object>(options: Options): Defined<Options> {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Defined<Options>

@@ -1,6 +1,6 @@
 /** Keeps the former names of options working. docs/reference/durations.md lists them. */
 
-import { argumentName, invalidArgument, shown } from './argument.ts'
+import { argumentName, inheriting, invalidArgument, shown } from './argument.ts'
 import { millisOf } from './duration.ts'
 
 /** Returns the value of an option that may also be given under its former name. Refuses two different values. */
@@ -22,7 +22,7 @@ export function renamed<Options extends object>(options: Options, names: Readonl
     if (!(former in current)) continue
     const name = names[former] as string
     const { [former]: value, ...others } = current
-    current = { ...others, [name]: eitherName(name, current[name], former, value) }
+    current = inheriting(options, { ...others, [name]: eitherName(name, current[name], former, value) })
   }
   return current as Options
 }

@@ -75,6 +75,6 @@ test('`troupe drill` refuses a cluster with another name than the given one, unk
   expect(await refused('n3', '--cluster', 'shop')).toContain("must be 'shop', got 'dev'")
   expect(await refused('n9')).toContain("must be one of n1, n2, n3, got 'n9'")
   expect(await refused('n1,n2,n3')).toContain('some of n1, n2, n3, but not all')
-  expect(await refused('n3', '--seconds', '601')).toContain('--seconds must be at most 600, got 601')
+  expect(await refused('n3', '--seconds', '601')).toContain('must be at most 10m, got 601s')
   expect(await nodesUp()).toBe(3)
 })

@@ -52,7 +52,7 @@ function limitsOf({ partitions, keepMs, keepBytes, keepCount }: TopicRules, maxB
   if (keepBytes !== Number.POSITIVE_INFINITY && partitions > 1) {
     throw new TroupeError(
       'UNSUPPORTED',
-      'JetStream cannot limit the bytes of each partition: define the topic with one partition, or with `retention: { count }` or `{ age }`',
+      'JetStream cannot limit the bytes of each partition: define the topic with one partition, or use `retention` or `maxRecords` instead of `maxBytes`',
     )
   }
   return {

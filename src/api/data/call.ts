@@ -1,6 +1,6 @@
 /** Checks the options that calls of handles have in common. */
 
-import { badArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, inheriting, refuseUnknownOptions } from '../../base/argument.ts'
 import { type Duration, millisOf } from '../../base/duration.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
@@ -35,7 +35,7 @@ export function checkedCall<Options extends CallOptions<Duration>>(
     throw badArgument('timeout', "a duration above 0 (milliseconds, or a text such as '5s'), or Infinity", given)
   checkSignal(signal)
   signal?.throwIfAborted()
-  return (timeout === given ? options : { ...options, timeout }) as Checked<Options>
+  return (timeout === given ? options : inheriting(options, { ...options, timeout })) as Checked<Options>
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {

@@ -91,7 +91,7 @@ export function exponentialDelay({
   const firstMs = checkedDuration('first', first)
   const mostMs = checkedDuration('most', most)
   if (!(typeof factor === 'number' && factor >= 1)) throw badArgument('factor', 'a number of at least 1', factor)
-  return policy((attempt) => pauseLength({ firstMs: firstMs, longestMs: mostMs, growth: factor }, attempt - 1), options)
+  return policy((attempt) => pauseLength({ firstMs, longestMs: mostMs, growth: factor }, attempt - 1), options)
 }
 
 /** Makes a policy answer in milliseconds, because applications compute with the answers of a definition's `retry`. */

@@ -69,7 +69,7 @@ function calendarOf({ every, on, at, from }: CalendarParts): Calendar {
   const unit = (['day', 'week', 'month'] as const).find((known) => known === word)
   const step = Number(digits)
   if (unit === undefined || step < 1 || step > MOST_STEPS) {
-    const remedy = "for a year write '12 months', for hours and minutes give milliseconds"
+    const remedy = "for a year write '12 months', for hours and minutes a duration such as '30m'"
     throw badArgument('every', `1 to ${MOST_STEPS} days, weeks or months, such as '2 weeks'`, every, { remedy })
   }
   if (step > 1 && from === undefined) {

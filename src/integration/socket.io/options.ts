@@ -68,7 +68,7 @@ export function settingsOf(troupe: Troupe, options: AdapterOptions): Settings {
     partitions: 1,
     retention: '15m',
     maxBytes: 64 * 2 ** 20,
-    ...defined(retentionOf(defined(options))),
+    ...defined(retentionOf(options as TopicOptions)),
   }
   const report = (error: unknown): void => void Promise.resolve(error).then(onError).catch(warn)
   return { troupe, topic: troupe.topic(defineTopic<Parcel>(name, rules)), heartbeatInterval, heartbeatTimeout, report }

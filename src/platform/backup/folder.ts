@@ -85,7 +85,7 @@ export class FolderStore implements Store {
       return answer.catch((cause: NodeJS.ErrnoException) => {
         const failed = `cannot ${action} ${this.#folder} (${messageOf(cause)})`
         if (['ENOSPC', 'EDQUOT', 'EFBIG'].includes(cause.code ?? ''))
-          throw new TroupeError('FULL', `${failed}: make room for one backup more than \`keep\``, { cause })
+          throw new TroupeError('FULL', `${failed}: make room for one backup more than the cluster keeps`, { cause })
         throw new TroupeError('DIRECTORY_UNUSABLE', `${failed}: check its path, its permissions and its disk`, {
           cause,
         })

@@ -1,6 +1,6 @@
 /** Checks and applies the options by which keys expire: `ttl`, `keepTtl`, and the `limit` of a cache. */
 
-import { badArgument, checkFlag, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
+import { badArgument, checkFlag, checkInteger, inheriting, refuseUnknownOptions } from '../../../base/argument.ts'
 import { type Duration, durationRule, millisOf } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
@@ -36,7 +36,7 @@ export function checkedTtl(given: Duration): Millis {
 export function checkedExpiry<Options extends ExpiryOptions<Duration>>(options: Options): Options & ExpiryOptions {
   const ttl = options.ttl === undefined ? undefined : checkedTtl(options.ttl)
   if (options.keepTtl !== undefined) checkFlag('keepTtl', options.keepTtl)
-  return (ttl === options.ttl ? options : { ...options, ttl }) as Options & ExpiryOptions
+  return (ttl === options.ttl ? options : inheriting(options, { ...options, ttl })) as Options & ExpiryOptions
 }
 
 /** Checks the options of `defineMap`, and returns those that were given. */

@@ -1,6 +1,6 @@
 /** The options of reads and writes of maps, such as `ack`: how many replicas must have a write. */
 
-import { badArgument, checkChoice, checkFlag, invalidArgument } from '../../../base/argument.ts'
+import { badArgument, checkChoice, checkFlag, inheriting, invalidArgument } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { eitherName } from '../../../base/former-names.ts'
@@ -69,7 +69,7 @@ export function checkedRead<Options extends MapReadOptions>(
 ): Options & ReadOptions {
   const options = checkedCall(call, given, known)
   const read = options.read === undefined ? undefined : readLevelOf(options.read)
-  return (read === options.read ? options : { ...options, read }) as Options & ReadOptions
+  return (read === options.read ? options : inheriting(options, { ...options, read })) as Options & ReadOptions
 }
 
 type WriteCall =

@@ -52,9 +52,12 @@ class Handle {
   with(options: CallOptions<Duration>): Handle {
     // Leave the signal out: if it has aborted, the calls reject, as those of maps do.
     refuseUnknownOptions('entity.with', options, CALL_OPTIONS)
-    const { signal, ...others } = options
+    const { signal, timeout } = options
     checkSignal(signal)
-    const call = callOf({ ...checkedCall('entity.with', others, CALL_OPTIONS), ...(signal && { signal }) })
+    const call = callOf({
+      ...checkedCall('entity.with', timeout === undefined ? {} : { timeout }, CALL_OPTIONS),
+      ...(signal && { signal }),
+    })
     return new this.#maker(this.#maker, this.#caller, { id: this.#id, run: this.#run, options: call })
   }
 

@@ -195,8 +195,9 @@ export function ruleOf(time: ScheduleTime): ScheduleRule['rule'] {
   }
   if ('every' in time) {
     const every = checkedDuration('every', time.every, 1, LONGEST_INTERVAL_MS)
-    if (time.from !== undefined) checkTime('from', time.from)
-    return { ...time, every }
+    if (time.from === undefined) return { every }
+    checkTime('from', time.from)
+    return { every, from: time.from }
   }
   checkTime('at', time.at)
   return time

@@ -186,5 +186,8 @@ function checkedLimits(option: string, limits: WorkflowLimits, hasKey: boolean):
 function checkedLimit(option: string, { concurrency, rate }: WorkflowLimit): WorkflowLimit<Millis> {
   if (concurrency !== undefined) checkInteger(`${option}.concurrency`, concurrency, 1, CONCURRENCY_LIMIT)
   if (rate !== undefined) checkedRule(`${option}.rate`, rate)
-  return defined({ concurrency, rate: rate && { ...rate, per: millisOf(rate.per) } })
+  return defined({
+    concurrency,
+    rate: rate && { limit: rate.limit, per: millisOf(rate.per), ...defined({ burst: rate.burst }) },
+  })
 }

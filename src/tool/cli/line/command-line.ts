@@ -139,6 +139,15 @@ export class CommandLine {
     return this.read(flag, duration('', least))
   }
 
+  /** Reads `--duration`, or its former form `--seconds`, in milliseconds. */
+  duration(least = 1): number | undefined {
+    const given = this.milliseconds('duration', least)
+    const seconds = this.count('seconds', Math.ceil(least / 1000))
+    if (seconds === undefined || given === seconds * 1000) return given
+    if (given === undefined) return seconds * 1000
+    throw this.wrong('--duration and its former name --seconds must not differ: remove --seconds')
+  }
+
   /** Reads the value of an option as a date and time, in milliseconds since 1970. */
   time(flag: string): number | undefined {
     return this.read(flag, time(''))

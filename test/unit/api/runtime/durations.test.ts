@@ -381,3 +381,54 @@ test('a run goes on after its code has changed from milliseconds to texts and to
   expect(await stage.result(next.workflow(current).run('a'))).toBe(120)
   expect(stage.done).toEqual(['a'])
 })
+
+/** Options as a class with private fields has them: each is a getter of the prototype, and works on no other object. */
+function inherited<const Options extends object>(options: Options): Options {
+  const prototype = {}
+  const instance = Object.create(prototype)
+  for (const [name, value] of Object.entries(options)) {
+    Object.defineProperty(prototype, name, {
+      get() {
+        return this === instance ? value : undefined
+      },
+    })
+  }
+  return instance
+}
+
+const INHERITING: Record<string, Place<typeof inherited>> = {
+  open: (as) => parseOptions(as({ dataDir: 'data', heartbeatMs: 20, electionTimeoutMs: 500 })),
+  'a write': (as, scene) =>
+    map(scene)
+      .set('a', 1, as({ timeout: '2s', ifRevision: 7n }))
+      .catch(String),
+  'an increment': (as, scene) =>
+    map(scene)
+      .increment('a', 5, as({ ttl: '1m', max: 3 }))
+      .catch(String),
+  'a read': (as, scene) => map(scene).get('a', as({ read: { maxStaleness: '2s' }, receipt: true })),
+  'the rate of a queue': (as) => defineQueue('a', { rate: as({ messages: 1, per: 1000 }) }),
+  'the rate of a workflow': (as) => defineWorkflow('w', never, { runs: { rate: as({ limit: 1, per: 9, burst: 2 }) } }),
+  'a schedule': async (as, { troupe }) => {
+    await troupe.schedule(JOBS, 'a', as({ every: 1000, from: 4e12 }), { value: 1 })
+    return troupe.schedules.nextFirings(JOBS, 'a')
+  },
+  'an entity': (as, { open }) => {
+    const slow = defineEntity('e', { state: () => 0, handlers: { wait: never } })
+    return open(slow)
+      .entity(slow, 'a')
+      .with(as({ timeout: 2000 }))
+      .wait()
+      .catch(String)
+  },
+  'Socket.IO': (as, { troupe }) =>
+    settingsOf(Object.assign(troupe, { topic: textOf }), as({ retention: { age: 5000 } })).topic,
+}
+
+test.each(Object.entries(INHERITING))('the options of %s can be getters of a class', async (_, place) => {
+  const resultOf = (as: typeof inherited) => {
+    const world = openWorld()
+    return world.until(Promise.resolve(place(as, { ...world, troupe: world.open() })))
+  }
+  expect(textOf(await resultOf(inherited))).toBe(textOf(await resultOf((options) => options)))
+})

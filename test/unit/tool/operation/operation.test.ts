@@ -74,6 +74,8 @@ test('commas separate the states of runs also over HTTP', async () => {
 
 test.each([
   ['drill split n1 --duration 1h', 'at most 10m'],
+  ['drill split n1 --seconds 601', 'at most 10m'],
+  ['bench --duration 2s --seconds 1', 'must not differ'],
   ['bench --duration soon', 'a number with a unit'],
 ])('the command `%s` reads its duration, and refuses it', async (line, message) => {
   expect(await terminal.run(line)).toBe(2)

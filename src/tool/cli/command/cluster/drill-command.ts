@@ -48,11 +48,9 @@ all named 'troupe-drill', and are emptied at the end.`,
 }
 
 async function* drill(line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
-  const duration = line.milliseconds('duration', LEAST_SECONDS * 1000) ?? 30_000
-  if (duration > LONGEST_SPLIT_MS) throw line.wrong(`--duration must be at most 10m, got '${line.text('duration')}'`)
-  const seconds = line.count('seconds', LEAST_SECONDS) ?? Math.round(duration / 1000)
-  if (seconds * 1000 > LONGEST_SPLIT_MS)
-    throw line.wrong(`--seconds must be at most ${LONGEST_SPLIT_MS / 1000}, got ${seconds}`)
+  const duration = line.duration(LEAST_SECONDS * 1000) ?? 30_000
+  if (duration > LONGEST_SPLIT_MS) throw line.wrong(`the duration must be at most 10m, got ${duration / 1000}s`)
+  const seconds = Math.round(duration / 1000)
   const status = await askOnce(line, terminal, (client) => client.cluster.status())
   const cluster = line.text('cluster') ?? DEV_CLUSTER
   checkCluster(status, cluster)

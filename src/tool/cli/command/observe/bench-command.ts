@@ -79,7 +79,7 @@ export const BENCH_COMMAND: Command = {
 async function* bench(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const workloads = workloadsOf(line)
   const inflights = line.counts('inflight', 1) ?? [1, 64, 256]
-  const seconds = line.count('seconds', 1) ?? (line.milliseconds('duration') ?? 5000) / 1000
+  const seconds = (line.duration() ?? 5000) / 1000
   const map = new BenchMap(client, line.count('value-bytes') ?? 256)
   const signal = terminal.interruption()
   try {
