@@ -6,7 +6,6 @@ import { TLSSocket } from 'node:tls'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { addressOf as addressWith } from '../../src/adapter/postgres/connection/address.ts'
 import { Servers } from '../../src/adapter/postgres/connection/servers.ts'
-import { VERSIONS } from '../../src/adapter/postgres/setup/migration.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { type PostgresOptions, postgres, postgresSetup } from '../../src/entry/postgres.ts'
@@ -14,6 +13,7 @@ import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { CertificateFolder, newAuthority } from '../unit/platform/network/certificate-files.ts'
+import { RELEASED } from './postgres-released.ts'
 
 const notes = defineMap<string>('notes')
 const jobs = defineQueue<string>('jobs')
@@ -263,7 +263,7 @@ host all test,"app.project" 127.0.0.1/32 trust`,
   })
 
   test('the SQL of `postgresSetup` upgrades the tables of 0.2.0 for a user who does not own them', async () => {
-    await server.runFile(`CREATE SCHEMA ${schema}; ${VERSIONS[0]?.replaceAll('@.', `${schema}.`)};
+    await server.runFile(`CREATE SCHEMA ${schema}; ${RELEASED[0]?.replaceAll('@.', `${schema}.`)};
       TRUNCATE ${schema}.about; INSERT INTO ${schema}.about VALUES (1, 1, 'troupe');
       GRANT USAGE ON SCHEMA ${schema} TO "${user}"; GRANT ALL ON ALL TABLES IN SCHEMA ${schema} TO "${user}"`)
     await expect(connect(addressOf(user))).rejects.toMatchObject(forbidden)
@@ -274,7 +274,7 @@ host all test,"app.project" 127.0.0.1/32 trust`,
   test('the statements of 0.3.0 keep their rights when another user upgrades the tables', async () => {
     await server.runFile(`CREATE ROLE keeper; CREATE SCHEMA ${schema} AUTHORIZATION keeper; SET ROLE keeper;
       ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
-      ${VERSIONS.slice(0, 3).join('').replaceAll('@.', `${schema}.`)};
+      ${RELEASED.slice(0, 3).join('').replaceAll('@.', `${schema}.`)};
       TRUNCATE ${schema}.about; INSERT INTO ${schema}.about VALUES (3, 1, 'troupe');
       ${postgresSetup({ user, schema }).split('END $setup$;')[1]}
       ${postgresSetup({ user: 'keeper', schema })}`)

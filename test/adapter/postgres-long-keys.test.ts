@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { inSchema } from '../../src/adapter/postgres/connection/database.ts'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
-import { VERSIONS } from '../../src/adapter/postgres/setup/migration.ts'
 import { defineMap, defineQueue, defineTopic, open } from '../../src/entry/index.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { all, noise } from './differ/side.ts'
+import { RELEASED } from './postgres-released.ts'
 
 const counts = defineMap<number>('counts')
 const keysOf = (entries: readonly { key: string }[]): string[] => entries.map(({ key }) => key)
@@ -52,7 +52,7 @@ describe.skipIf(Postgres.programs() === undefined)('long keys and names in Postg
     await server.runFile(
       inSchema(
         'old',
-        `BEGIN; CREATE SCHEMA old; ${VERSIONS.slice(0, 3).join('')};
+        `BEGIN; CREATE SCHEMA old; ${RELEASED.slice(0, 3).join('')};
       TRUNCATE @.about; INSERT INTO @.about VALUES (3, 1, 'troupe');
       SELECT @.write('counts', ARRAY[repeat('a', 4096)::bytea], ARRAY['\\x0105'::bytea], '{NULL}', NULL, NULL, NULL); COMMIT`,
       ),

@@ -1,7 +1,6 @@
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { type PostgresDriver, type PostgresOptions, postgres } from '../../src/adapter/postgres/postgres.ts'
-import { VERSIONS } from '../../src/adapter/postgres/setup/migration.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineEntity } from '../../src/api/entity/definition/define.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
@@ -10,6 +9,7 @@ import type { TroupeError } from '../../src/base/error.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
+import { RELEASED } from './postgres-released.ts'
 
 type OnPostgres = TroupeWith<PostgresDriver>
 
@@ -78,7 +78,7 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
 
   test('the tables of 0.2.0 keep their keys, and its statements hide expired keys and clear a `ttl`', async () => {
     const sql = await session()
-    await sql(`CREATE SCHEMA ${schema}; ${VERSIONS[0]}; TRUNCATE @.about; INSERT INTO @.about VALUES (1, 1, 'troupe')`)
+    await sql(`CREATE SCHEMA ${schema}; ${RELEASED[0]}; TRUNCATE @.about; INSERT INTO @.about VALUES (1, 1, 'troupe')`)
     await sql(oldWrite('a', 5))
     // This driver removes no keys, because it is closed after the upgrade.
     await (await connect()).close()

@@ -1,10 +1,10 @@
 import { Client } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { inSchema } from '../../src/adapter/postgres/connection/database.ts'
-import { VERSIONS } from '../../src/adapter/postgres/setup/migration.ts'
 import { postgres, postgresSetup } from '../../src/entry/postgres.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
+import { RELEASED } from './postgres-released.ts'
 
 afterAll(endAll)
 
@@ -19,7 +19,7 @@ describe.skipIf(Postgres.programs() === undefined)('the upgrade of tables in Pos
   })
   beforeEach(async () => {
     schema = `test_${tests++}`
-    const tables = `${VERSIONS.slice(0, 3).join('')}; TRUNCATE @.about; INSERT INTO @.about VALUES (3, 1, 'troupe')`
+    const tables = `${RELEASED.slice(0, 3).join('')}; TRUNCATE @.about; INSERT INTO @.about VALUES (3, 1, 'troupe')`
     await server.runFile(`BEGIN; CREATE SCHEMA ${schema} AUTHORIZATION keeper; SET ROLE keeper; ${inSchema(schema, tables)};
       ${postgresSetup({ user: 'app', schema }).split('END $setup$;')[1]} COMMIT`)
   })
@@ -45,6 +45,34 @@ describe.skipIf(Postgres.programs() === undefined)('the upgrade of tables in Pos
       UNION SELECT proname FROM pg_proc WHERE pronamespace = '${schema}'::regnamespace AND (proowner <> 'keeper'::regrole
         OR NOT has_function_privilege('app', oid, 'EXECUTE') OR has_function_privilege('public', oid, 'EXECUTE'))`
     expect(await server.run(wrong)).toBe('')
+  })
+
+  /** The definitions of all functions, columns, indexes, constraints and triggers, without the name of their schema. */
+  async function catalogueOf(name: string): Promise<string> {
+    const home = `'${name}'::regnamespace`
+    return server.run(`SELECT replace(line, '${name}', '') FROM (
+      SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = ${home}
+      UNION ALL SELECT (table_name, column_name, ordinal_position, udt_name, is_nullable, column_default)::text
+        FROM information_schema.columns WHERE table_schema = '${name}'
+      UNION ALL SELECT indexdef FROM pg_indexes WHERE schemaname = '${name}'
+      UNION ALL SELECT conname || pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace = ${home}
+      UNION ALL SELECT pg_get_triggerdef(t.oid) FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid
+        WHERE relnamespace = ${home} AND NOT tgisinternal
+    ) lines (line) ORDER BY 1`)
+  }
+
+  test.each([1, 2, 3])('an upgrade from version %i ends like a new installation', async (version) => {
+    const [old, fresh] = [`old_${schema}`, `new_${schema}`]
+    const tables = `${RELEASED.slice(0, version).join('')}; TRUNCATE @.about; INSERT INTO @.about VALUES (${version}, 1)`
+    await server.runFile(`BEGIN; CREATE SCHEMA ${old}; ${inSchema(old, tables)}; COMMIT;
+      ${postgresSetup({ user: 'app', schema: old })} ${postgresSetup({ user: 'app', schema: fresh })}`)
+    expect(await catalogueOf(old)).toBe(await catalogueOf(fresh))
+  })
+
+  test('each function passes the check of its body, which the upgrade skips', async () => {
+    await upgrade()
+    const functions = `SELECT pg_get_functiondef(oid) || ';' FROM pg_proc WHERE pronamespace = '${schema}'::regnamespace`
+    await expect(server.runFile(await server.run(functions))).resolves.toBeUndefined()
   })
 
   test('an open transaction delays only the upgrade, and can go on to use the other tables', async () => {

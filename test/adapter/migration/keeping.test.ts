@@ -6,7 +6,6 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { inSchema } from '../../../src/adapter/postgres/connection/database.ts'
 import { postgres } from '../../../src/adapter/postgres/postgres.ts'
 import { CARRIED } from '../../../src/adapter/postgres/schema/program-tables.ts'
-import { VERSIONS } from '../../../src/adapter/postgres/setup/migration.ts'
 import type { QueueRules, TopicRules } from '../../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../src/contract/middleware/complete.ts'
 import {
@@ -21,6 +20,7 @@ import {
 import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
+import { RELEASED } from '../postgres-released.ts'
 import { all, closeAll, closedLater, type Engine, engineOf, LONG_TIMEOUT, MigratingTerminal, migrate } from './stage.ts'
 
 const having = (part: string): unknown => expect.stringContaining(part)
@@ -299,7 +299,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     const data = `ALTER TABLE @.about REPLICA IDENTITY FULL; UPDATE @.about SET version = 3, codec = 'troupe';
       INSERT INTO @.queues (name) VALUES ('orders')`
     await client
-      .query(inSchema('older', `CREATE SCHEMA older; ${VERSIONS.slice(0, 3).join('\n')} ${data}`))
+      .query(inSchema('older', `CREATE SCHEMA older; ${RELEASED.slice(0, 3).join('\n')} ${data}`))
       .finally(() => void client.end())
     const words = [`${server.address}?schema=older`, `${server.address}?schema=newer`]
     for (const flags of [[], ['--queues', '*', '--topics', '*']])

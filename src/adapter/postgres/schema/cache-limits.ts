@@ -1,6 +1,5 @@
 /** Contains the SQL by which one huge value cannot flush a cache. It belongs to version 4 of the tables. */
 
-import { RETURN_IF_WITHIN_LIMITS } from './cache-tables.ts'
 import { REMOVAL_KEYS } from './expiry-tables.ts'
 import { PLANS } from './plans.ts'
 
@@ -16,7 +15,12 @@ DECLARE
   oldest @.uses[];
   gone bigint;
 BEGIN
-  ${RETURN_IF_WITHIN_LIMITS}
+  PERFORM @.lock_map(in_map);
+  INSERT INTO @.caches (map, revision) VALUES (in_map, @.newest(in_map))
+    ON CONFLICT (map) DO UPDATE SET trimmed_at = excluded.trimmed_at;
+  IF NOT @.catch_up(in_map) THEN RETURN NULL; END IF;
+  SELECT * INTO cache FROM @.caches WHERE map = in_map;
+  IF (cache.keys > most_keys OR cache.bytes > most_bytes) IS NOT TRUE THEN RETURN 0; END IF;
   gone := (SELECT @.expire(map, places::tid[]) FROM @.expired() WHERE map = in_map);
   IF gone > 0 THEN RETURN gone; END IF;
   IF cache.bytes > most_bytes THEN

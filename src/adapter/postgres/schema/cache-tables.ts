@@ -1,20 +1,11 @@
 /** Contains the SQL that keeps caches within their limits. It belongs to version 2 of the tables. */
 
-import { REMOVAL_KEYS } from './expiry-tables.ts'
 import { PLANS } from './plans.ts'
 
 /** The most changes or keys that one statement counts. */
 const PAGE = 10_000
 /** After this time without `trim`, a map is no cache any more. */
 export const IDLE_MS = 86_400_000
-
-/** The part of `trim_cache` that later versions keep. It is released, and must not change. */
-export const RETURN_IF_WITHIN_LIMITS: string = `PERFORM @.lock_map(in_map);
-  INSERT INTO @.caches (map, revision) VALUES (in_map, @.newest(in_map))
-    ON CONFLICT (map) DO UPDATE SET trimmed_at = excluded.trimmed_at;
-  IF NOT @.catch_up(in_map) THEN RETURN NULL; END IF;
-  SELECT * INTO cache FROM @.caches WHERE map = in_map;
-  IF (cache.keys > most_keys OR cache.bytes > most_bytes) IS NOT TRUE THEN RETURN 0; END IF;`
 
 /**
  * A map is a cache from its first `trim` on. That function follows the table `changes` as a watch does, so writes do
@@ -42,23 +33,6 @@ CREATE TABLE @.uses (
 );
 -- The condition holds for all rows. It keeps statements that search for keys from choosing this index.
 CREATE INDEX uses_order ON @.uses (map, used) WHERE used > 0;
-
--- Copies the present size and revision of these keys to 'uses'.
-CREATE FUNCTION @.recount(in_map text, in_keys bytea[]) RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
-DECLARE
-  former record;
-BEGIN
-  IF in_keys IS NULL THEN RETURN; END IF;
-  WITH deleted AS (DELETE FROM @.uses WHERE map = in_map AND key = ANY (in_keys) RETURNING bytes)
-  SELECT count(*) AS keys, coalesce(sum(bytes), 0) AS bytes INTO former FROM deleted;
-  WITH added AS (
-    INSERT INTO @.uses SELECT map, key, octet_length(key) + octet_length(value), revision FROM @.entries
-    WHERE map = in_map AND key = ANY (in_keys) RETURNING bytes
-  )
-  UPDATE @.caches c SET keys = c.keys - former.keys + (SELECT count(*) FROM added),
-    bytes = c.bytes - former.bytes + (SELECT coalesce(sum(a.bytes), 0) FROM added a)
-  WHERE map = in_map;
-END $$;
 
 -- Deletes a page of the uses of a cache, and the cache itself after the last page.
 CREATE FUNCTION @.forget_uses(in_map text) RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
@@ -97,39 +71,5 @@ BEGIN
   PERFORM @.recount(in_map, page);
   UPDATE @.caches SET next_key = page[${PAGE}] WHERE map = in_map;
   RETURN cardinality(page) < ${PAGE};
-END $$;
-
--- Notes that keys of a cache were read, in this order.
-CREATE FUNCTION @.note_reads(in_map text, in_keys bytea[]) RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
-DECLARE
-  each bytea;
-BEGIN
-  PERFORM @.lock_map(in_map);
-  PERFORM @.catch_up(in_map);
-  FOREACH each IN ARRAY in_keys LOOP
-    UPDATE @.uses SET used = nextval('@.numbers') WHERE map = in_map AND key = each;
-  END LOOP;
-END $$;
-
--- Removes some of the least recently used keys, if the map exceeds a limit. Returns their number, or null if it has not
--- counted all keys yet.
-CREATE FUNCTION @.trim_cache(in_map text, most_keys bigint, most_bytes bigint) RETURNS bigint LANGUAGE plpgsql ${PLANS} AS $$
-DECLARE
-  cache @.caches%ROWTYPE;
-  excess bytea[];
-  gone bigint;
-BEGIN
-  ${RETURN_IF_WITHIN_LIMITS}
-  excess := ARRAY(
-    SELECT key FROM (
-      SELECT key, row_number() OVER oldest - 1 AS older_keys, sum(bytes) OVER oldest - bytes AS older_bytes
-      FROM (SELECT * FROM @.uses WHERE map = in_map AND used > 0 ORDER BY used LIMIT ${REMOVAL_KEYS}) u
-      WINDOW oldest AS (ORDER BY used ROWS UNBOUNDED PRECEDING)
-    ) ranked WHERE cache.keys - older_keys > most_keys OR cache.bytes - older_bytes > most_bytes
-  );
-  gone := @.evict(in_map, excess);
-  -- Another program may have deleted rows by SQL, which leaves no change.
-  IF gone < cardinality(excess) THEN PERFORM @.recount(in_map, excess); END IF;
-  RETURN nullif(gone, 0);
 END $$;
 `

@@ -70,6 +70,7 @@ BEGIN
   IF FOUND AND in_ending <> 'dead' THEN DELETE FROM @.parents WHERE ${OF_CHILDREN}; END IF;
 END $$;
 
+-- Tells flows that children of them have ended. A flow is due when its last child has.
 CREATE OR REPLACE FUNCTION @.arrive(in_queue text, ids bigint[], in_result bytea) RETURNS void LANGUAGE plpgsql AS
 $$ BEGIN PERFORM @.tell_flows(in_queue, ids, 'done', in_result); END $$;
 

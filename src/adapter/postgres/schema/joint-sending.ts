@@ -1,6 +1,5 @@
 /** Contains the SQL by which a commit or a flow sends all its messages, or none. It belongs to version 4 of the tables. */
 
-import { TRANSACT_ALL_HEAD } from './commit-functions.ts'
 import { EFFECTS } from './map-operations.ts'
 import { PLANS } from './plans.ts'
 import { RECORD_NAMES } from './topic-tables.ts'
@@ -52,7 +51,13 @@ END $$;
 -- change a key twice. The owners are the numbers of the transactions to which keys and messages belong.
 -- Returns a row for each transaction: its revision, or a condition that has failed, or nothing for an outdated fence.
 -- A full queue fails the whole statement.
-CREATE OR REPLACE ${TRANSACT_ALL_HEAD} AS $$
+CREATE OR REPLACE FUNCTION @.transact_all(
+  in_sent_at bigint, in_id bigint, fences bytea[], tokens bigint[],
+  key_owners bigint[], maps text[], kinds text[], map_keys bytea[], map_values bytea[], conditions bigint[],
+  map_ttls bigint[], keeps bigint[],
+  message_owners bigint[], targets text[], keys bytea[], payloads bytea[], headers text[], priorities bigint[],
+  delays bigint[], dues bigint[], ttls bigint[], ids bytea[], modes text[], windows bigint[]
+) RETURNS TABLE (revision bigint, expected bigint, present bigint) LANGUAGE plpgsql ${PLANS} AS $$
 #variable_conflict use_column
 DECLARE
   is_refused boolean[] := array_fill(false, ARRAY[cardinality(fences)]);

@@ -1,5 +1,7 @@
 /** Contains the SQL that keeps the programs of other users running through the upgrade to version 4 of the tables. */
 
+import { namesIn } from './neighbours.ts'
+
 const SCHEMA = `(SELECT relnamespace FROM pg_class WHERE oid = '@.about'::regclass)`
 
 const OBJECTS = `(
@@ -17,11 +19,17 @@ export const OLD_OBJECTS: string = `
 SELECT set_config('troupe.old_objects', array_agg(oid)::text, true) FROM ${OBJECTS} objects;
 `
 
-/** Older drivers and backups reach the new objects, so each gets the owner and the rights of old ones of its kind. */
-export const KEPT_RIGHTS: string = `
+/**
+ * Older drivers and backups reach the new objects, so each gets the owner and the rights of old ones of its kind. A
+ * function that `change` replaces counts as old, even if this database has skipped its earlier definition.
+ */
+export function keptRightsOf(change: string): string {
+  return `
 DO $$
 DECLARE
-  olds oid[] := current_setting('troupe.old_objects');
+  olds oid[] := current_setting('troupe.old_objects')::oid[] || ARRAY(
+    SELECT oid FROM pg_proc WHERE pronamespace = ${SCHEMA} AND proname = ANY (${namesIn(change, 'REPLACE FUNCTION')})
+  );
   keeper regrole := (SELECT relowner FROM pg_class WHERE oid = '@.about'::regclass);
   each record;
 BEGIN
@@ -40,3 +48,4 @@ BEGIN
   END LOOP;
 END $$;
 `
+}

@@ -20,6 +20,7 @@ BEGIN
     LATERAL (SELECT * FROM @.entries WHERE map = g.map AND key = @.stored_key(g.map, g.key) OFFSET 0) e;
 END $$;
 
+-- The values of keys; null for those that are absent.
 CREATE OR REPLACE FUNCTION @.read(in_maps text[], in_keys bytea[])
 RETURNS TABLE (at bigint, value bytea, revision bigint) LANGUAGE plpgsql STABLE ${PLANS} AS $$
 #variable_conflict use_column
@@ -32,6 +33,8 @@ BEGIN
     AND (e.expires_at IS NULL OR e.expires_at > moment);
 END $$;
 
+-- Writes or deletes distinct keys. Returns the number of each, its new revision (null if the condition does not hold),
+-- and the revision that it had (null if it was absent). Returns no rows if the fence or the lease is outdated.
 -- A written key never expires.
 CREATE OR REPLACE FUNCTION @.write(
   in_map text, in_keys bytea[], in_values bytea[], in_conditions bigint[], in_lease bigint, in_fence bytea, in_token bigint
@@ -76,6 +79,7 @@ BEGIN
   DELETE FROM @.guards WHERE ${withKeys('@.guards', 'ARRAY(SELECT @.short(g.key) FROM unnest(in_keys, in_conditions) g(key, condition) WHERE coalesce(g.condition, 0) = 0)')};
 END $$;
 
+-- Deletes all keys of a map, or only those of a lease. Returns their number.
 -- Does not count the keys that had expired.
 CREATE OR REPLACE FUNCTION @.clear(in_map text, in_lease bigint) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE

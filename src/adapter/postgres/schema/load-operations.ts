@@ -1,7 +1,5 @@
 /** Contains the SQL by which a migration stores data. The caller has called `admit`. It belongs to version 3. */
 
-import { PLANS } from './plans.ts'
-
 export const LOAD_OPERATIONS: string = `
 -- The margin keeps a number that is drawn at this moment from being drawn again.
 CREATE FUNCTION @.raise_numbers(floor bigint) RETURNS void LANGUAGE plpgsql AS $$
@@ -15,82 +13,11 @@ CREATE FUNCTION @.lose_changes(in_map text) RETURNS void LANGUAGE sql AS $$
   ON CONFLICT (map) DO UPDATE SET revision = excluded.revision
 $$;
 
-CREATE FUNCTION @.load_keys(in_map text, keys bytea[], in_values bytea[], ttls bigint[], floor bigint) RETURNS void
-LANGUAGE plpgsql ${PLANS} AS $$
-DECLARE
-  moment bigint := @.clock();
-BEGIN
-  PERFORM @.raise_numbers(floor);
-  INSERT INTO @.entries SELECT in_map, key, value, nextval('@.numbers'), NULL, moment + ttl
-  FROM unnest(keys, in_values, ttls) g(key, value, ttl) WHERE value IS NOT NULL
-  ON CONFLICT (map, key) DO UPDATE
-  SET value = excluded.value, revision = excluded.revision, lease = NULL, expires_at = excluded.expires_at;
-  DELETE FROM @.entries WHERE map = in_map AND key = ANY (ARRAY(
-    SELECT key FROM unnest(keys, in_values) g(key, value) WHERE value IS NULL
-  ));
-  PERFORM @.lose_changes(in_map);
-END $$;
-
-CREATE FUNCTION @.erase(kind text, in_name text) RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-  IF kind = 'map' THEN
-    DELETE FROM @.entries WHERE map = in_name;
-    PERFORM @.lose_changes(in_name);
-  ELSIF kind = 'topic' THEN
-    PERFORM @.drop_topic(in_name);
-  ELSIF kind = 'queue' THEN
-    DELETE FROM @.schedules WHERE queue = in_name;
-    DELETE FROM @.consumers WHERE queue = in_name;
-    -- Without these rows, no flow learns that its child is gone.
-    DELETE FROM @.parents WHERE queue = in_name;
-    PERFORM @.drop_queue(in_name);
-  ELSE
-    DELETE FROM @.holds;
-    DELETE FROM @.entries WHERE lease IS NOT NULL;
-  END IF;
-END $$;
-
 CREATE FUNCTION @.load_queue(in_queue text, rules json, is_paused boolean) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM @.erase('queue', in_queue);
   IF rules IS NOT NULL THEN PERFORM @.define(in_queue, rules); END IF;
   PERFORM @.pause(in_queue, is_paused);
-END $$;
-
--- Returns the ids of the messages, in their order. A kind is 'next', 'blocking', a reason of death, or empty.
-CREATE FUNCTION @.load_messages(
-  in_queue text, never bigint, kinds text[], keys bytea[], payloads bytea[], in_headers text[], priorities bigint[],
-  sents bigint[], dues bigint[], ends bigint[], sames bytea[], counts bigint[], firsts bytea[], lasts bytea[],
-  progresses bytea[], deaths bigint[]
-) RETURNS SETOF bigint LANGUAGE plpgsql ${PLANS} AS $$
-DECLARE
-  moment bigint := @.clock();
-  is_ordered boolean := (@.rules(in_queue)).is_ordered;
-  numbers bigint[] := ARRAY(SELECT nextval('@.numbers') FROM generate_series(1, cardinality(keys)));
-BEGIN
-  WITH stored AS (
-    INSERT INTO @.messages (queue, id, turn, key, payload, headers, priority, sent_at, due_at, expires_at, deduplication,
-      attempts, first_error, last_error, progress, died_at, death, state)
-    SELECT in_queue, id, id, key, payload, header::json, priority, sent, due, expires, same,
-      failed, first, last, progress, died, CASE WHEN died IS NOT NULL THEN kind END, CASE
-        WHEN died IS NOT NULL THEN 'dead'
-        WHEN kind = 'next' THEN 'next'
-        WHEN due > moment AND key IS NOT NULL AND is_ordered AND kind = 'blocking' THEN 'retrying'
-        WHEN due > moment THEN 'delayed'
-        WHEN key IS NULL THEN 'ready' ELSE 'behind'
-      END
-    FROM unnest(numbers, kinds, keys, payloads, in_headers, priorities, sents, dues, ends, sames, counts, firsts, lasts,
-      progresses, deaths) g(id, kind, key, payload, header, priority, sent, due, expires, same, failed, first, last, progress, died)
-    RETURNING id, key, state, due_at, deduplication
-  ), visited AS (
-    INSERT INTO @.visits (queue, at, id, key)
-    SELECT in_queue, due_at, id, NULL FROM stored WHERE state IN ('delayed', 'retrying') AND due_at < never
-    UNION ALL SELECT DISTINCT in_queue, 0, NULL::bigint, key FROM stored WHERE state = 'behind'
-  )
-  INSERT INTO @.known SELECT in_queue, deduplication, max(id), 0, moment FROM stored
-  WHERE deduplication IS NOT NULL AND state NOT IN ('dead', 'next') GROUP BY deduplication
-  ON CONFLICT (queue, id) DO UPDATE SET message = excluded.message;
-  RETURN QUERY SELECT unnest(numbers);
 END $$;
 
 CREATE FUNCTION @.load_flow(in_queue text, in_id bigint, in_name bytea, results bytea[]) RETURNS void LANGUAGE sql AS $$
@@ -102,11 +29,6 @@ CREATE FUNCTION @.load_parents(in_queue text, ids bigint[], queues text[], names
 RETURNS void LANGUAGE sql AS $$
   INSERT INTO @.parents SELECT in_queue, g.id, f.queue, f.message, g.child
   FROM unnest(ids, queues, names, children) g(id, queue, name, child) JOIN @.flows f USING (queue, name)
-$$;
-
-CREATE FUNCTION @.load_windows(in_queue text, ids bytea[], ends bigint[]) RETURNS void LANGUAGE sql AS $$
-  INSERT INTO @.known AS k SELECT in_queue, id, 0, max(until), max(until) FROM unnest(ids, ends) g(id, until) GROUP BY id
-  ON CONFLICT (queue, id) DO UPDATE SET until = greatest(k.until, excluded.until)
 $$;
 
 CREATE FUNCTION @.load_schedule(

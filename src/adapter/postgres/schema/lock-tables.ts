@@ -71,16 +71,4 @@ BEGIN
     PERFORM @.clear(leased, in_holder);
   END LOOP;
 END $$;
-
--- Renews holds and leases. Returns those that still exist.
-CREATE FUNCTION @.renew(holders bigint[]) RETURNS SETOF bigint LANGUAGE sql AS $$
-  UPDATE @.holds SET expires_at = @.clock() + ttl WHERE holder = ANY (ARRAY(
-    SELECT holder FROM @.holds WHERE holder = ANY (holders) ORDER BY holder FOR UPDATE
-  )) RETURNING holder
-$$;
-
--- Ends the leases whose owners have not renewed them.
-CREATE FUNCTION @.end_leases() RETURNS void LANGUAGE sql AS $$
-  SELECT @.release(holder, NULL) FROM @.holds WHERE name IS NULL AND expires_at < @.clock()
-$$;
 `

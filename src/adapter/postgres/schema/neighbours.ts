@@ -1,7 +1,7 @@
 /** Contains the SQL that makes the tables and functions independent of publications and of a session's settings. */
 
 /** Returns the names that some SQL gives to tables or functions, as an array of SQL. The schema may have others too. */
-export function namesIn(sql: string, kind: 'TABLE' | 'FUNCTION'): string {
+export function namesIn(sql: string, kind: 'TABLE' | 'FUNCTION' | 'REPLACE FUNCTION'): string {
   const found = sql.matchAll(new RegExp(`(?:${kind} @\\.|RENAME TO )(\\w+)`, 'g'))
   return `'{${[...new Set(Array.from(found, ([, name]) => name))].join()}}'::name[]`
 }
@@ -16,7 +16,8 @@ export const NEIGHBOURS: string = `
 -- The errors that programs get again and again, for 'troupe doctor'.
 CREATE UNLOGGED TABLE @.troubles (message text PRIMARY KEY, code text NOT NULL, until bigint NOT NULL);
 
--- As before, but the role's own synchronous_commit, to which the function returns, may be off.
+-- Undoes a statement's choice of an asynchronous commit, and makes sure that the driver hears of a cancelled wait. The
+-- role's own synchronous_commit, to which the function returns, may be off.
 CREATE OR REPLACE FUNCTION @.confirm() RETURNS SETOF @.about LANGUAGE plpgsql AS $$
 BEGIN
   IF current_setting('synchronous_standby_names') = '' THEN RETURN; END IF;
@@ -24,7 +25,7 @@ BEGIN
   PERFORM set_config('client_min_messages', 'warning', true), setval('@.confirmations', 1);
 END $$;
 
--- As before, but each DELETE has a condition, as the extension safeupdate demands.
+-- Each DELETE has a condition, as the extension safeupdate demands.
 CREATE OR REPLACE FUNCTION @.erase(kind text, in_name text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF kind = 'map' THEN

@@ -61,21 +61,6 @@ BEGIN
   PERFORM @.post(ARRAY(SELECT id FROM @.members WHERE room = gone.room), in_id, gone.turn + 1, NULL);
 END $$;
 
--- Removes the other members that are silent, or whose connection has closed.
-CREATE FUNCTION @.sweep_members(own bigint) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-  moment bigint := @.clock();
-  lost bigint[] := ARRAY(
-    SELECT id FROM @.members WHERE id <> own AND (expires_at < moment OR listener IS NOT NULL
-      AND listener NOT IN (${CONNECTIONS}))
-  );
-BEGIN
-  IF cardinality(lost) = 0 OR NOT pg_try_advisory_xact_lock(${MEMBERS_LOCK}) THEN RETURN; END IF;
-  PERFORM @.depart(id) FROM unnest(lost) id;
-  WITH forgotten AS (DELETE FROM @.members WHERE room IS NULL AND expires_at < moment RETURNING id)
-  DELETE FROM @.parcels WHERE receiver = ANY (ARRAY(SELECT id FROM forgotten));
-END $$;
-
 -- Introduces a member and those in its room to each other. The sessions of one program have consecutive ids.
 CREATE FUNCTION @.join_room(in_id bigint, in_room bytea, in_hello bytea) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

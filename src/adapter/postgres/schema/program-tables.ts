@@ -115,12 +115,15 @@ WHEN (NEW.subject = 'engine' AND OLD.state = 'open' AND NEW.state <> 'open') EXE
 ALTER TABLE @.holds SET (fillfactor = 10);
 CREATE INDEX holds_leases ON @.holds (holder) WHERE name IS NULL;
 
+-- Renews holds and leases. Returns those that still exist.
+-- A renewal and a fenced write do not wait for each other. The end of a hold still waits for its writes.
 CREATE OR REPLACE FUNCTION @.renew(holders bigint[]) RETURNS SETOF bigint LANGUAGE sql AS $$
   UPDATE @.holds SET expires_at = ${RENEWED_END}
   WHERE holder = ANY (ARRAY(SELECT holder FROM @.holds WHERE holder = ANY (holders) ORDER BY holder FOR NO KEY UPDATE))
   RETURNING holder
 $$;
 
+-- Ends the leases whose owners have not renewed them.
 -- A lease whose row is locked stays until a later round.
 CREATE OR REPLACE FUNCTION @.end_leases() RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
 DECLARE
@@ -152,6 +155,7 @@ BEGIN
   );
 END $$;
 
+-- Renews places in lines. Returns the calls that must go on waiting.
 CREATE OR REPLACE FUNCTION @.keep_waiting(holders bigint[]) RETURNS SETOF bigint LANGUAGE plpgsql AS $$
 BEGIN
   -- Do not wait for the disk: a call whose renewal is lost at most takes a new place.
@@ -175,6 +179,7 @@ CREATE FUNCTION @.lost_members(own bigint, moment bigint) RETURNS SETOF bigint L
   )
 $$;
 
+-- Removes the other members that are silent, or whose connection has closed.
 CREATE OR REPLACE FUNCTION @.sweep_members(own bigint) RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
 DECLARE
   moment bigint := @.clock();
@@ -193,6 +198,7 @@ CREATE OR REPLACE FUNCTION @.present(in_queue text) RETURNS SETOF @.consumers LA
   WHERE (in_queue IS NULL OR c.queue = in_queue) AND greatest(c.seen_at, s.at) > @.clock() - 15000
 $$;
 
+-- The consumers of a queue, or of all. Those with the same name count as one.
 CREATE OR REPLACE FUNCTION @.consumer_states(in_queue text) RETURNS TABLE (
   queue text, consumer text, "lastPollMs" float8, unsettled float8, "oldestUnsettledMs" float8
 ) LANGUAGE sql STABLE AS $$
@@ -204,6 +210,7 @@ CREATE OR REPLACE FUNCTION @.consumer_states(in_queue text) RETURNS TABLE (
   FROM @.present(in_queue) c GROUP BY c.queue, c.name ORDER BY c.queue, c.name
 $$;
 
+-- Deletes results whose time is over, and consumers that are gone, also those of queues that nobody uses any more.
 CREATE OR REPLACE FUNCTION @.forget_old() RETURNS void LANGUAGE sql AS $$
   DELETE FROM @.results WHERE ctid = ANY (ARRAY(
     SELECT ctid FROM @.results WHERE until <= (SELECT @.clock()) ORDER BY until LIMIT 10000 FOR UPDATE SKIP LOCKED

@@ -1,24 +1,13 @@
 /** Contains the SQL by which messages end, and by which operators move them. It belongs to version 4 of the tables. */
 
-import { required } from '../../../base/assert.ts'
 import { MAX_ATTEMPTS_HEADER, PARENT_HEADER, RETRY_HEADER } from '../../../base/binary/headers.ts'
-import { DEATH_NOTICES } from './death-notices.ts'
 import { NEVER, NO_RESULT_SQL } from './flow-outcomes.ts'
 import { PLANS, withIds, withSame } from './plans.ts'
-import { QUEUE_SETTLING } from './queue-settling.ts'
 
 /** Matches the last header, if it names a flow. The operators of JSON would fail if any header had the character 0. */
 const OWN_PARENT = String.raw`$re$(,|(?<=[{]))"${PARENT_HEADER}":"([^"\\]|\\.)*"}\Z$re$`
 
 const LIVE = "FROM @.messages WHERE queue = in_queue AND deduplication = k.id AND state <> 'dead'"
-const OLD_LOOKUP = 'queue = in_queue AND id = ANY (ids)'
-
-/** Returns the SQL that defines a released function again, with some of its words replaced. */
-function amended(name: string, changes: Readonly<Record<string, string>>): string {
-  const found = new RegExp(`FUNCTION @\\.${name}\\(.*?\nEND \\$\\$;`, 's').exec(DEATH_NOTICES + QUEUE_SETTLING)
-  const released = `CREATE OR REPLACE ${required(found?.[0], `the function ${name}`)}`
-  return Object.entries(changes).reduce((text, [old, next]) => text.replaceAll(old, next), released)
-}
 
 export const QUEUE_ENDINGS: string = `
 -- Returns the ids of the live ones among the messages.
@@ -72,6 +61,7 @@ BEGIN
   RETURN done || ARRAY(SELECT -id FROM @.messages WHERE ${withIds('ids')} AND token = tokens[array_position(ids, id)]);
 END $$;
 
+-- Acknowledges deliveries. Returns the ids of those that the consumer still had.
 CREATE OR REPLACE FUNCTION @.acknowledge(in_queue text, ids bigint[], tokens bigint[]) RETURNS SETOF bigint LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM @.lock_messages(in_queue, ids);
@@ -171,15 +161,47 @@ BEGIN
   ), reason) WHERE reason = 'overflow';
 END $$;
 
--- These older functions look each message up by its id, and a death notice has the whole key.
-${amended('bury', {
-  [`ARRAY(SELECT id FROM @.messages WHERE ${OLD_LOOKUP} AND state <> 'dead' FOR UPDATE)`]:
-    '@.lock_messages(in_queue, ids)',
-  [OLD_LOOKUP]: withIds('ids'),
-  'array_agg(key)': 'array_agg(coalesce(long_key, key))',
-})}
-${amended('free', { [OLD_LOOKUP]: withIds('ids') })}
-${amended('settle', { " AND state = 'held'": '' })}
+-- Gives messages back. Each keeps its turn, but not before older ones of its key that have come back meanwhile.
+CREATE OR REPLACE FUNCTION @.free(in_queue text, ids bigint[]) RETURNS void LANGUAGE plpgsql AS $$
+#variable_conflict use_column
+BEGIN
+  WITH freed AS (
+    UPDATE @.messages SET state = CASE WHEN key IS NULL THEN 'ready' ELSE 'behind' END, token = NULL, consumer = NULL
+    WHERE ${withIds('ids')} RETURNING key, turn, turns_left
+  )
+  INSERT INTO @.visits (queue, at, key, turn, turns_left)
+  SELECT in_queue, 0, key, turn, turns_left + 1 FROM freed WHERE key IS NOT NULL;
+END $$;
+
+-- Settles deliveries in other ways, or extends their leases. Returns the ids of those that the consumer still had.
+CREATE OR REPLACE FUNCTION @.settle(in_queue text, ids bigint[], tokens bigint[], kinds text[], delays bigint[], errors bytea[])
+RETURNS SETOF bigint LANGUAGE plpgsql ${PLANS} AS $$
+#variable_conflict use_column
+DECLARE
+  each record;
+BEGIN
+  FOR each IN SELECT * FROM unnest(ids, tokens, kinds, delays, errors) g(id, token, kind, delay, error) LOOP
+    PERFORM FROM @.messages m WHERE queue = in_queue AND m.id = each.id AND m.token = each.token
+      FOR UPDATE;
+    CONTINUE WHEN NOT FOUND;
+    CASE each.kind
+      WHEN 'extend' THEN
+        UPDATE @.messages SET lease_ends = @.clock() + each.delay WHERE queue = in_queue AND id = each.id;
+      WHEN 'progress' THEN
+        UPDATE @.messages SET progress = each.error WHERE queue = in_queue AND id = each.id;
+      WHEN 'release' THEN
+        PERFORM @.free(in_queue, ARRAY[each.id]);
+      WHEN 'retry', 'postpone' THEN
+        PERFORM @.fail(in_queue, each.id, each.error, each.delay, each.kind = 'retry');
+      ELSE
+        UPDATE @.messages SET attempts = attempts + (each.kind = 'rejected')::int,
+          first_error = coalesce(first_error, each.error), last_error = each.error
+        WHERE queue = in_queue AND id = each.id;
+        PERFORM @.bury(in_queue, ARRAY[each.id], each.kind);
+    END CASE;
+    RETURN NEXT each.id;
+  END LOOP;
+END $$;
 
 -- Ends leases, messages, dead letters and windows whose time is over. The lock of the queue must be held.
 CREATE OR REPLACE FUNCTION @.tend_alone(in_queue text, rules @.queues) RETURNS void LANGUAGE plpgsql AS $$

@@ -1,6 +1,4 @@
-/** Contains the SQL of the tables for queues, and of the functions that send messages. */
-
-import { PLANS } from './plans.ts'
+/** Contains the SQL of the tables for queues, and of their rules and locks. */
 
 /**
  * How many rows may change before PostgreSQL cleans the table up, as a part of all rows. The rows of queues change all
@@ -133,22 +131,6 @@ END $$;
 CREATE FUNCTION @.lock_queue(queue text) RETURNS void LANGUAGE plpgsql AS
 $$ BEGIN PERFORM pg_advisory_xact_lock(hashtext('@.messages'), hashtext(queue)); END $$;
 
--- How many more messages the queue may have. Counts them only if it could be full.
-CREATE FUNCTION @.room(in_queue text, most bigint, wanted bigint) RETURNS bigint LANGUAGE plpgsql AS $$
-DECLARE
-  newest bigint := (SELECT last_value FROM @.numbers);
-  room bigint;
-BEGIN
-  IF newest + wanted <= (SELECT until FROM @.rooms WHERE queue = in_queue) THEN RETURN wanted; END IF;
-  SELECT most - count(*) INTO room FROM @.messages WHERE queue = in_queue AND state <> 'dead';
-  -- A large queue may exceed its limit by a thousandth, so that it is not counted for each message.
-  IF room > 0 THEN room := greatest(room, most / 1000); END IF;
-  PERFORM FROM @.rooms WHERE queue = in_queue FOR UPDATE SKIP LOCKED;
-  IF FOUND THEN UPDATE @.rooms SET until = newest + room WHERE queue = in_queue;
-  ELSE INSERT INTO @.rooms VALUES (in_queue, newest + room) ON CONFLICT DO NOTHING; END IF;
-  RETURN room;
-END $$;
-
 -- Applies the mode of a message whose deduplication id is known. Returns the message that it duplicates, replaces or
 -- follows; null if it must be sent.
 CREATE FUNCTION @.meet(
@@ -182,76 +164,5 @@ BEGIN
   INSERT INTO @.visits (queue, at, id) VALUES (in_queue, in_due, found.id);
   IF found.key IS NOT NULL THEN INSERT INTO @.visits (queue, at, key) VALUES (in_queue, 0, found.key); END IF;
   RETURN found.id;
-END $$;
-
--- Sends messages, whose deduplication ids are distinct. Returns the id of each, or null for those that find no room.
--- Returns no rows if the fence is outdated.
-CREATE FUNCTION @.send(
-  in_queue text, keys bytea[], payloads bytea[], headers text[], priorities bigint[], delays bigint[], dues bigint[],
-  ttls bigint[], ids bytea[], modes text[], windows bigint[], in_fence bytea, in_token bigint
-) RETURNS TABLE (at bigint, id bigint, "isDuplicate" boolean, overflow text) LANGUAGE plpgsql ${PLANS} AS $$
-#variable_conflict use_column
-DECLARE
-  rules @.queues%ROWTYPE;
-  moment bigint := @.clock();
-  numbers bigint[];
-  met bigint[];
-  wanted bigint := cardinality(keys);
-  room bigint;
-BEGIN
-  IF in_fence IS NOT NULL THEN
-    PERFORM FROM @.holds WHERE name = in_fence AND token = in_token AND expires_at > moment FOR SHARE;
-    IF NOT FOUND THEN RETURN; END IF;
-  END IF;
-  rules := @.rules(in_queue);
-  IF rules.name = '' THEN INSERT INTO @.queues (name) VALUES (in_queue) ON CONFLICT DO NOTHING; END IF;
-  IF ids IS NOT NULL THEN
-    met := ARRAY(
-      SELECT CASE WHEN g.id IS NOT NULL THEN @.meet(
-        in_queue, key, payload, header::json, priority::smallint, greatest(moment, coalesce(due, moment + delay)),
-        moment + ttl, g.id, mode, lasts
-      ) END
-      FROM unnest(keys, payloads, headers, priorities, delays, dues, ttls, ids, modes, windows) WITH ORDINALITY
-        g(key, payload, header, priority, delay, due, ttl, id, mode, lasts, at) ORDER BY g.at
-    );
-    wanted := (SELECT count(*) FROM unnest(met) m WHERE m IS NULL);
-  END IF;
-  room := wanted;
-  IF rules.most IS NOT NULL AND wanted > 0 THEN
-    room := @.room(in_queue, rules.most, wanted);
-    IF rules.overflow = 'drop-oldest' AND room < wanted THEN
-      PERFORM @.bury(in_queue, ARRAY(
-        SELECT m.id FROM @.messages m WHERE queue = in_queue AND state <> 'dead' ORDER BY m.id LIMIT wanted - room
-      ), 'overflow');
-      room := wanted;
-    END IF;
-  END IF;
-  numbers := ARRAY(SELECT nextval('@.numbers') FROM generate_series(1, cardinality(keys)));
-  RETURN QUERY
-  WITH given AS (
-    SELECT g.*, greatest(moment, coalesce(due, moment + delay)) AS due_at, numbers[g.at] AS number,
-      met[g.at] AS earlier, count(*) FILTER (WHERE met[g.at] IS NULL) OVER (ORDER BY g.at) <= room AS fits
-    FROM unnest(keys, payloads, headers, priorities, delays, dues, ttls, ids, windows) WITH ORDINALITY
-      g(key, payload, header, priority, delay, due, ttl, id, lasts, at)
-  ), sent AS (
-    INSERT INTO @.messages AS m
-      (queue, id, key, payload, headers, priority, state, sent_at, due_at, expires_at, deduplication, turn)
-    SELECT in_queue, number, key, payload, header::json, priority,
-      CASE WHEN due_at > moment THEN 'delayed' WHEN key IS NULL THEN 'ready' ELSE 'behind' END,
-      moment, due_at, moment + ttl, g.id, number
-    FROM given g WHERE earlier IS NULL AND fits
-    RETURNING m.id, m.key, m.state, m.due_at, m.deduplication
-  ), visited AS (
-    INSERT INTO @.visits (queue, at, id, key)
-    SELECT in_queue, CASE WHEN state = 'delayed' THEN due_at ELSE 0 END,
-      CASE WHEN state = 'delayed' THEN sent.id END, CASE WHEN state = 'behind' THEN key END
-    FROM sent WHERE state <> 'ready'
-  ), noted AS (
-    UPDATE @.known k SET message = number, until = moment + coalesce(lasts, 0), look_at = moment + coalesce(lasts, 0)
-    FROM given g WHERE g.id IS NOT NULL AND earlier IS NULL AND fits AND k.queue = in_queue AND k.id = ANY (ids)
-      AND k.id = g.id
-  )
-  SELECT g.at, CASE WHEN earlier IS NOT NULL THEN earlier WHEN fits THEN number END, earlier IS NOT NULL, rules.overflow
-  FROM given g ORDER BY g.at;
 END $$;
 `

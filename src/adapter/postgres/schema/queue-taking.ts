@@ -1,7 +1,5 @@
 /** Contains the SQL functions that decide which messages a consumer gets. */
 
-import { PLANS } from './plans.ts'
-
 export const QUEUE_TAKING: string = `
 -- Lets the next message of each key be ready, if none of the key is ready or under way.
 CREATE FUNCTION @.promote(in_queue text, rules @.queues, keys bytea[], places bigint[], lefts int[]) RETURNS boolean
@@ -66,20 +64,6 @@ BEGIN
   IF same IS NOT NULL THEN PERFORM @.follow(in_queue, same); END IF;
 END $$;
 
--- Sends the messages that waited until those with the same deduplication ids had ended.
-CREATE FUNCTION @.follow(in_queue text, same bytea[]) RETURNS void LANGUAGE plpgsql AS $$
-#variable_conflict use_column
-BEGIN
-  WITH sent AS (
-    UPDATE @.messages SET state = 'delayed'
-    WHERE queue = in_queue AND deduplication = ANY (same) AND state = 'next' RETURNING id, due_at, deduplication
-  ), noted AS (
-    UPDATE @.known k SET message = s.id, until = 0, look_at = @.clock() + 60000 FROM sent s
-    WHERE k.queue = in_queue AND k.id = ANY (same) AND k.id = s.deduplication
-  )
-  INSERT INTO @.visits (queue, at, id) SELECT in_queue, due_at, id FROM sent;
-END $$;
-
 -- Marks an attempt as failed, or postpones the message if the attempt does not count.
 CREATE FUNCTION @.fail(in_queue text, in_id bigint, error bytea, delay bigint, counted boolean) RETURNS void
 LANGUAGE plpgsql AS $$
@@ -141,104 +125,6 @@ BEGIN
   END IF;
 END $$;
 
--- Looks at messages that are due, and at keys whose next message may be ready.
-CREATE FUNCTION @.visit(in_queue text, rules @.queues) RETURNS void LANGUAGE plpgsql AS $$
-#variable_conflict use_column
-DECLARE
-  moment bigint := @.clock();
-  keys bytea[];
-  places bigint[];
-  lefts int[];
-  back bytea[];
-BEGIN
-  IF NOT EXISTS (SELECT FROM @.visits WHERE queue = in_queue AND at <= moment) THEN RETURN; END IF;
-  WITH due AS (
-    DELETE FROM @.visits WHERE ctid = ANY (ARRAY(
-      SELECT ctid FROM @.visits WHERE queue = in_queue AND at <= moment ORDER BY at LIMIT 1000
-    )) RETURNING id, key, turn, turns_left
-  ), free AS MATERIALIZED (
-    SELECT id FROM @.messages WHERE queue = in_queue AND id = ANY (ARRAY(SELECT id FROM due WHERE id IS NOT NULL))
-    FOR UPDATE SKIP LOCKED
-  ), later AS (
-    -- A transaction of an application is changing these messages.
-    INSERT INTO @.visits (queue, at, id)
-    SELECT in_queue, moment + 100, id FROM due WHERE id IS NOT NULL AND id NOT IN (SELECT id FROM free) AND EXISTS (
-      SELECT FROM @.messages m WHERE m.queue = in_queue AND m.id = due.id
-    )
-  ), woken AS (
-    UPDATE @.messages m SET
-      state = CASE WHEN m.key IS NULL OR state = 'retrying' THEN 'ready' ELSE 'behind' END, turn = nextval('@.numbers')
-    WHERE m.queue = in_queue AND m.id = ANY (ARRAY(SELECT id FROM free)) AND due_at <= moment AND state IN ('delayed', 'retrying')
-    RETURNING m.key, state
-  )
-  SELECT array_agg(key), array_agg(turn), array_agg(turns_left), array_agg(key) FILTER (WHERE is_back)
-  INTO keys, places, lefts, back FROM (
-    SELECT key, max(turn) AS turn, max(turns_left) AS turns_left, bool_or(is_back) AS is_back FROM (
-      SELECT key, turn, turns_left, false AS is_back FROM due WHERE key IS NOT NULL
-      UNION ALL SELECT key, NULL, NULL, true FROM woken WHERE state = 'behind'
-    ) each GROUP BY key
-  ) k;
-  IF rules.is_ordered AND back IS NOT NULL THEN PERFORM @.demote(in_queue, back); END IF;
-  IF keys IS NOT NULL THEN PERFORM @.promote(in_queue, rules, keys, places, lefts); END IF;
-END $$;
-
--- Gives messages to a consumer. If it asks again with the same token, it gets the same messages.
-CREATE FUNCTION @.take(in_queue text, wanted bigint, in_token bigint, in_consumer text, asks_again boolean)
-RETURNS TABLE (
-  id bigint, key bytea, payload bytea, headers json, attempt int, "sentAt" bigint, "leaseMs" bigint, "attemptMs" bigint
-) LANGUAGE plpgsql ${PLANS} AS $$
-#variable_conflict use_column
-DECLARE
-  rules @.queues%ROWTYPE;
-  moment bigint;
-  picked bigint[];
-  taken bigint := 0;
-BEGIN
-  -- A lease that a crash forgets does no harm: the message is delivered again.
-  PERFORM set_config('synchronous_commit', 'off', true);
-  PERFORM @.lock_queue(in_queue);
-  rules := @.rules(in_queue);
-  IF asks_again THEN
-    RETURN QUERY SELECT m.id, m.key, m.payload, m.headers, attempts + 1, sent_at, rules.lease_ms, rules.attempt_ms
-      FROM @.messages m WHERE queue = in_queue AND state = 'held' AND token = in_token ORDER BY turn;
-    IF FOUND THEN RETURN; END IF;
-  END IF;
-  IF rules.is_paused THEN RETURN; END IF;
-  PERFORM @.tend(in_queue, rules);
-  PERFORM @.visit(in_queue, rules);
-  moment := @.clock();
-  IF rules.concurrency IS NOT NULL THEN
-    wanted := least(wanted, rules.concurrency - (SELECT count(*) FROM @.messages WHERE queue = in_queue AND state = 'held'));
-  END IF;
-  IF rules.rate IS NOT NULL THEN
-    rules.tokens := least(rules.rate, coalesce(rules.tokens + (moment - rules.filled_at) * rules.rate / rules.rate_ms, rules.rate));
-    wanted := least(wanted, floor(rules.tokens + 1e-9)::bigint);
-  END IF;
-  WHILE taken < wanted LOOP
-    picked := @.pick(in_queue, rules, wanted - taken);
-    EXIT WHEN cardinality(picked) = 0;
-    taken := taken + cardinality(picked);
-    RETURN QUERY
-    WITH held AS (
-      UPDATE @.messages m SET state = 'held', token = in_token, consumer = in_consumer, taken_at = moment,
-        lease_ends = moment + rules.lease_ms
-      WHERE queue = in_queue AND m.id = ANY (picked) RETURNING m.*
-    )
-    SELECT h.id, h.key, h.payload, h.headers, attempts + 1, sent_at, rules.lease_ms, rules.attempt_ms
-    FROM held h ORDER BY priority DESC, turn;
-    EXIT WHEN rules.is_ordered OR (
-      SELECT sum(octet_length(m.payload)) FROM @.messages m WHERE queue = in_queue AND m.id = ANY (picked)
-    ) >= 16777216;
-    -- The next message of each key goes to the end of the line.
-    EXIT WHEN NOT @.promote(in_queue, rules, ARRAY(
-      SELECT DISTINCT m.key FROM @.messages m WHERE queue = in_queue AND m.id = ANY (picked) AND m.key IS NOT NULL
-    ), NULL, NULL);
-  END LOOP;
-  IF rules.rate IS NOT NULL THEN
-    UPDATE @.queues SET tokens = rules.tokens - taken, filled_at = moment WHERE name = in_queue;
-  END IF;
-END $$;
-
 -- The messages that are next, by priority and turn. Each 64th is one of the lowest priority.
 CREATE FUNCTION @.pick(in_queue text, rules @.queues, wanted bigint) RETURNS bigint[] LANGUAGE plpgsql AS $$
 #variable_conflict use_column
@@ -265,58 +151,5 @@ BEGIN
     END IF;
   END IF;
   RETURN picked;
-END $$;
-
--- The same where each key has a rate. Keys that have used theirs up are visited when it allows the next delivery.
-CREATE FUNCTION @.pick_by_rate(in_queue text, rules @.queues, wanted bigint) RETURNS bigint[]
-LANGUAGE plpgsql AS $$
-#variable_conflict use_column
-DECLARE
-  moment bigint := @.clock();
-  picked bigint[] := '{}';
-  next record;
-  remaining float8;
-BEGIN
-  DELETE FROM @.rates WHERE queue = in_queue AND filled_at <= moment - rules.key_rate_ms;
-  FOR next IN SELECT id, key FROM @.messages WHERE queue = in_queue AND state = 'ready' ORDER BY priority DESC, turn
-    FOR UPDATE SKIP LOCKED
-  LOOP
-    EXIT WHEN cardinality(picked) >= wanted;
-    IF next.key IS NOT NULL THEN
-      remaining := coalesce((
-        SELECT least(rules.key_rate, tokens + (moment - filled_at) * rules.key_rate / rules.key_rate_ms)
-        FROM @.rates WHERE queue = in_queue AND key = next.key
-      ), rules.key_rate);
-      IF remaining < 1 - 1e-9 THEN
-        UPDATE @.messages SET state = 'retrying' WHERE queue = in_queue AND id = next.id;
-        INSERT INTO @.visits (queue, at, id)
-          VALUES (in_queue, ceil(moment + (1 - remaining) * rules.key_rate_ms / rules.key_rate), next.id);
-        CONTINUE;
-      END IF;
-      INSERT INTO @.rates VALUES (in_queue, next.key, remaining - 1, moment)
-        ON CONFLICT (queue, key) DO UPDATE SET tokens = excluded.tokens, filled_at = excluded.filled_at;
-    END IF;
-    picked := picked || next.id;
-  END LOOP;
-  RETURN picked;
-END $$;
-
--- In how many milliseconds 'take' may find something new without a change by anybody; null for never.
-CREATE FUNCTION @.patience(in_queue text) RETURNS bigint LANGUAGE plpgsql STABLE ${PLANS} AS $$
-#variable_conflict use_column
-DECLARE
-  rules @.queues%ROWTYPE := @.rules(in_queue);
-  opens bigint;
-BEGIN
-  IF rules.is_paused THEN RETURN NULL; END IF;
-  IF rules.tokens < 1 AND EXISTS (SELECT FROM @.messages WHERE queue = in_queue AND state = 'ready') THEN
-    opens := ceil(rules.filled_at + (1 - rules.tokens) * rules.rate_ms / rules.rate);
-  END IF;
-  RETURN least(
-    opens,
-    (SELECT min(at) FROM @.visits WHERE queue = in_queue),
-    (SELECT min(lease_ends) FROM @.messages WHERE queue = in_queue AND state = 'held'),
-    (SELECT min(expires_at) FROM @.messages WHERE queue = in_queue AND expires_at IS NOT NULL AND state <> 'dead')
-  ) - @.clock();
 END $$;
 `

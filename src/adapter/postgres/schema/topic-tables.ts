@@ -176,10 +176,6 @@ CREATE TABLE @.staged_records (
   PRIMARY KEY (writer, number)
 );
 
-CREATE FUNCTION @.stage_records(${RECORDS}) RETURNS void LANGUAGE sql AS $$
-  INSERT INTO @.staged_records (name, rule, part, key, payload, headers) SELECT * FROM unnest(${RECORD_NAMES})
-$$;
-
 -- The call for the first record of a transaction appends all of them.
 CREATE FUNCTION @.append_staged() RETURNS trigger LANGUAGE plpgsql ${PLANS} AS $$
 DECLARE

@@ -6,20 +6,19 @@ import type { Millis } from '../../../base/time.ts'
 import type { Database, Statement } from '../connection/database.ts'
 import { CACHE_LIMITS } from '../schema/cache-limits.ts'
 import { CACHE_TABLES } from '../schema/cache-tables.ts'
-import { COMMIT_FUNCTIONS } from '../schema/commit-functions.ts'
 import { CONFIRMATION } from '../schema/confirmation.ts'
 import { COUNTER_VALUES } from '../schema/counter-values.ts'
-import { DEATH_NOTICES } from '../schema/death-notices.ts'
+import { DEATH_NOTICES, NOTICE_SENDING } from '../schema/death-notices.ts'
 import { EXPIRY_TABLES } from '../schema/expiry-tables.ts'
 import { FLOW_OUTCOMES } from '../schema/flow-outcomes.ts'
 import { FLOW_TABLES } from '../schema/flow-tables.ts'
 import { GUARD_TABLES } from '../schema/guard-tables.ts'
 import { JOINT_SENDING } from '../schema/joint-sending.ts'
-import { KEPT_RIGHTS, OLD_OBJECTS } from '../schema/kept-rights.ts'
+import { keptRightsOf, OLD_OBJECTS } from '../schema/kept-rights.ts'
 import { KEY_FUNCTIONS } from '../schema/key-functions.ts'
 import { LOAD_OPERATIONS } from '../schema/load-operations.ts'
 import { LOCK_TABLES } from '../schema/lock-tables.ts'
-import { LOCK_WAITING } from '../schema/lock-waiting.ts'
+import { LOCK_TERMS } from '../schema/lock-terms.ts'
 import { LONG_KEYS } from '../schema/long-keys.ts'
 import { MAP_OPERATIONS } from '../schema/map-operations.ts'
 import { MAP_TABLES } from '../schema/map-tables.ts'
@@ -67,6 +66,10 @@ $$ SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint $$;
 /**
  * Each version of the tables adds a text at the end. Programs with older versions of the driver go on meanwhile, so a
  * change must leave them what they use.
+ *
+ * An upgrade runs all missing versions in one transaction. So a version that replaces a function deletes the earlier
+ * definition from these texts, unless a `RENAME` needs it. Nothing else in a released version may change.
+ * `test/fixture/postgres` has the texts as they were released.
  */
 const CHANGES: readonly string[] = [
   [
@@ -83,8 +86,7 @@ const CHANGES: readonly string[] = [
   [EXPIRY_TABLES, CACHE_TABLES, COUNTER_VALUES, MAP_OPERATIONS].join('\n'),
   [
     PEER_TABLES,
-    LOCK_WAITING,
-    COMMIT_FUNCTIONS,
+    LOCK_TERMS,
     TOPIC_TABLES,
     TOPIC_READING,
     TOPIC_RETENTION,
@@ -95,6 +97,7 @@ const CHANGES: readonly string[] = [
     QUEUE_LIMITS,
   ].join('\n'),
   [
+    NEIGHBOURS,
     SHORT_KEYS,
     RANGE_CHECKS,
     CACHE_LIMITS,
@@ -108,6 +111,7 @@ const CHANGES: readonly string[] = [
     QUEUE_SENDING,
     QUEUE_ORDER,
     QUEUE_ENDINGS,
+    NOTICE_SENDING,
     QUEUE_REMOVALS,
     JOINT_SENDING,
     FLOW_OUTCOMES,
@@ -115,13 +119,14 @@ const CHANGES: readonly string[] = [
     OWN_TRANSACTIONS,
     PROGRAM_TABLES,
     POLL_FUNCTIONS,
-    KEPT_RIGHTS,
   ].join('\n'),
 ]
 
 /** The SQL of each version. Version 4 begins and ends with steps that concern all tables and functions. */
 export const VERSIONS: readonly string[] = CHANGES.map((change, at) =>
-  at === 3 ? OLD_OBJECTS + OLD_IDENTITIES + NEIGHBOURS + change + lastStepOf(CHANGES.slice(0, 4).join('')) : change,
+  at === 3
+    ? OLD_OBJECTS + OLD_IDENTITIES + change + keptRightsOf(change) + lastStepOf(CHANGES.slice(0, 4).join(''))
+    : change,
 )
 
 /** The oldest tables whose data this driver can list and count, as `troupe migrate --check` does. */

@@ -10,6 +10,9 @@ const FURTHER_MS: Millis = 30
 /** An attempt that has not got all tables by then begins again. */
 const ATTEMPT_MS: Millis = 300
 
+/** A function may call one that only a later version defines. */
+const SETTINGS = { ...PINNED, check_function_bodies: 'off' }
+
 /** Matches the statements that lock a table. The name of an index begins with that of its table. */
 const LOCKING = /(?:(?:ALTER|DROP|LOCK) TABLE|\b(?:INDEX|TRIGGER)\b[^;]*?\bON) @\.(\w+)|DROP INDEX @\.([a-z]+)/g
 
@@ -65,7 +68,7 @@ export function upgradeOf(versions: readonly string[], { schema, codec, timeoutM
   const text = `-- Creates the tables of Troupe, or upgrades them to version ${versions.length}.
 DO $setup$
 DECLARE
-  pinned json := '${JSON.stringify(PINNED)}';
+  pinned json := '${JSON.stringify(SETTINGS)}';
   earlier json := (SELECT json_object_agg(key, current_setting(key, true)) FROM json_each_text(pinned));
   look interval := current_setting('deadlock_timeout');
   look_ms int := extract(epoch FROM look) * 1000;
