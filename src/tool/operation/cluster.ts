@@ -55,7 +55,7 @@ export const LIST_TRACES: Operation<
   summary: 'list the newest traces',
   fields: {
     failed: flag('Only traces with a failure.'),
-    minDuration: withDefault(duration('Only traces that took at least this long.', 0), 0),
+    minDuration: withDefault(duration('Only traces that took at least this long.', 0, 86_400_000), 0),
   },
   call: (traces, { text, failed, minDuration, limit, ...options }) =>
     traces.list({ text, failed, minDurationMs: minDuration, limit }, options),

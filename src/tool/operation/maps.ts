@@ -8,7 +8,7 @@ import type { Millis } from '../../base/time.ts'
 import type { Revision } from '../../contract/contract.ts'
 import { MAP } from './dataset.ts'
 import { type Field, type FieldsOf, field, flag, optionalInteger, optionalText, required, text } from './field.ts'
-import type { Method, Operation, WithValue } from './operation.ts'
+import { type Method, method, type Operation, type WithValue } from './operation.ts'
 import { duration } from './time-field.ts'
 
 /** A map of any kind. It refuses the calls and options that its kind does not have, with a coded error. */
@@ -119,11 +119,7 @@ export const DELETE_MANY: Method<AnyMap, 'deleteMany', object, Keys> = {
   call: (map, { keys, ...options }) => map.deleteMany(keys, options),
 }
 
-export const CLEAR_MAP: Method<AnyMap, 'clear'> = {
-  summary: 'delete a map with all its keys',
-  fields: {},
-  call: (map, options) => map.clear(options),
-}
+export const CLEAR_MAP: Method<AnyMap, 'clear'> = method('clear', 'delete a map with all its keys')
 
 export const SETTLE_CONFLICT: Operation<
   MapOpener,
@@ -144,8 +140,7 @@ export const SETTLE_CONFLICT: Operation<
 /** The text `never` becomes Infinity. */
 function timeToLive(help: string): Field<Millis | undefined> {
   const finite = duration(help, 1, TTL_LIMIT_MS)
-  return {
-    ...finite,
-    read: (given) => (given.texts.at(-1) === 'never' ? Number.POSITIVE_INFINITY : finite.read(given)),
-  }
+  const read: typeof finite.read = ({ wrong, ...given }) =>
+    finite.read({ ...given, wrong: (rule, got) => wrong(`${rule}, or 'never'`, got) })
+  return { ...finite, read: (given) => (given.texts.at(-1) === 'never' ? Number.POSITIVE_INFINITY : read(given)) }
 }

@@ -22,6 +22,14 @@ export type Method<Subject, Name extends keyof Subject, Input = object, More = o
   More
 >
 
+/** Returns the operation for a method that takes only the options of a call. */
+export function method<Name extends string, Output>(
+  name: Name,
+  summary: string,
+): Operation<Record<Name, (options: CallOptions) => Output>, object, Output> {
+  return { summary, fields: {}, call: (subject, options) => subject[name](options) }
+}
+
 export interface WithValue {
   readonly value: unknown
 }

@@ -17,7 +17,7 @@ import {
   optionalText,
   withDefault,
 } from './field.ts'
-import type { Method, WithValue } from './operation.ts'
+import { type Method, method, type WithValue } from './operation.ts'
 import { duration, time } from './time-field.ts'
 
 type Queue = TroupeQueue<unknown>
@@ -79,23 +79,9 @@ export const REMOVE_MESSAGE: Method<Queue, 'remove', Named> = {
   call: (queue, { id, deduplicate, ...options }) => queue.remove(messageName({ id, deduplicate }), options),
 }
 
-export const PAUSE_QUEUE: Method<Queue, 'pause'> = {
-  summary: 'stop deliveries until the queue is resumed',
-  fields: {},
-  call: (queue, options) => queue.pause(options),
-}
-
-export const RESUME_QUEUE: Method<Queue, 'resume'> = {
-  summary: 'deliver messages again',
-  fields: {},
-  call: (queue, options) => queue.resume(options),
-}
-
-export const DELETE_QUEUE: Method<Queue, 'delete'> = {
-  summary: 'delete a queue with its messages',
-  fields: {},
-  call: (queue, options) => queue.delete(options),
-}
+export const PAUSE_QUEUE: Method<Queue, 'pause'> = method('pause', 'stop deliveries until the queue is resumed')
+export const RESUME_QUEUE: Method<Queue, 'resume'> = method('resume', 'deliver messages again')
+export const DELETE_QUEUE: Method<Queue, 'delete'> = method('delete', 'delete a queue with its messages')
 
 export const SEARCH_HISTORY: Method<Queue, 'history', Search, Pick<HistoryOptions, 'headers' | 'after'>> = {
   summary: 'list finished messages, the newest first',

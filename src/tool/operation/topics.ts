@@ -4,7 +4,7 @@ import type { PublishOptions, TroupeTopic } from '../../api/message/topic.ts'
 import type { Position } from '../../contract/contract.ts'
 import { HEADERS } from './dataset.ts'
 import { type Field, flag, optionalText, text } from './field.ts'
-import type { Method, WithValue } from './operation.ts'
+import { type Method, method, type WithValue } from './operation.ts'
 
 type Topic = TroupeTopic<unknown>
 type Grouped = { readonly group: string }
@@ -25,11 +25,7 @@ export const PUBLISH_RECORD: Method<
   call: (topic, { value, ...options }) => topic.publish(value, options),
 }
 
-export const DELETE_TOPIC: Method<Topic, 'delete'> = {
-  summary: 'delete a topic with its records',
-  fields: {},
-  call: (topic, options) => topic.delete(options),
-}
+export const DELETE_TOPIC: Method<Topic, 'delete'> = method('delete', 'delete a topic with its records')
 
 export const RESET_GROUP: Method<Topic, 'reset', Grouped, { readonly to: Position }> = {
   summary: 'set the offsets of a consumer group',

@@ -1,6 +1,6 @@
 /** Finds the map that a name on the command line means: `events` can be short for `events@+range`. */
 
-import { isSameMap, type KnownMap, type MapKind, mapWords, shortName } from '../../../api/data/map/catalogue.ts'
+import { isSameMap, type KnownMap, mapWords, shortName } from '../../../api/data/map/catalogue.ts'
 import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
 import { mapOfKind } from '../../../api/data/map/map-kind.ts'
 import type { TroupeError } from '../../../base/error.ts'
@@ -36,11 +36,15 @@ export async function meantMap(
   { name, isChanged, isCleared, needsTtl = false }: NameOnLine,
 ): Promise<KnownMap> {
   // The full name of a map in another namespace is no name that programs could define.
-  if (name.includes('~')) return { name, kind: kindOf(line) ?? 'strong' }
+  if (name.includes('~')) return { name, kind: line.read('kind', KIND) ?? 'strong' }
   const options = callOptions(line)
   const onUnlisted = ({ code }: TroupeError): void =>
     terminal.printError(`troupe: cannot list the maps (${code}), so ${name} means the plain map of this name`)
-  const { maps, needsFullName } = await mapsMeant(client, { name, kind: kindOf(line), isCleared, onUnlisted }, options)
+  const { maps, needsFullName } = await mapsMeant(
+    client,
+    { name, kind: line.read('kind', KIND), isCleared, onUnlisted },
+    options,
+  )
   const [map] = maps
   if (map !== undefined && maps.length === 1 && !needsFullName) {
     if (map.name === name && map.kind === 'strong' && !line.has('kind')) await noteNamesakes(client, terminal, name)
@@ -76,10 +80,6 @@ export async function emptyMapNote(client: Client, map: KnownMap): Promise<strin
   } catch {
     return undefined
   }
-}
-
-export function kindOf(line: CommandLine, flag = 'kind'): MapKind | undefined {
-  return line.read(flag, KIND)
 }
 
 /** Returns the name that the cluster stores for a map, which begins with the namespace. */

@@ -47,15 +47,9 @@ export interface Use<Subject, Input, Act> {
 export function commandOf<Subject, Input, Output, More>(
   operation: Operation<NoInfer<Subject>, Input, Output, More>,
   target: Target<Subject>,
-  {
-    names,
-    flags,
-    isUntimed,
-    check,
-    run,
-    ...page
-  }: Facts<NoInfer<Input>, Use<Subject, Input, Perform<Input, Output, More>>>,
+  facts: Facts<NoInfer<Input>, Use<Subject, Input, Perform<Input, Output, More>>>,
 ): Command {
+  const { names, flags, isUntimed, check, run, ...page } = facts
   const placed = Object.entries(operation.fields as Fields).map(([name, field]) => {
     const word = names?.[name as keyof Input]
     const parameter = word ?? name.toUpperCase()
@@ -73,6 +67,8 @@ export function commandOf<Subject, Input, Output, More>(
       if (!needed.every((flag) => line.has(flag)))
         throw line.wrong(`'${line.name}' needs --${needed.join(' and --')}, as in: ${page.examples[0]?.[0]}`)
       check?.(line, terminal)
+      // Refuse a wrong `--limit` before the command connects.
+      line.count('limit', 1)
       const input = defined(
         Object.fromEntries(placed.map(({ name, field, at, flag }) => [name, line.read(at < 0 ? flag : at, field)])),
       )

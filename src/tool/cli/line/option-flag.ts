@@ -6,10 +6,10 @@ import type { Fields } from '../../operation/field.ts'
 import { show } from '../terminal/text.ts'
 import type { Flag, Flags } from './command-line.ts'
 
-/** Describes an option by its first sentence in the reference. */
+/** Describes an option by its first sentence in the reference, and by those that explain its choices. */
 export function flagOf(name: OptionName, fallback: string = OPTIONS[name].default): Flag {
   const { meaning, type } = OPTIONS[name]
-  const [sentence = meaning] = meaning.split(/(?<=\w\.) (?=[A-Z])/)
+  const [sentence = meaning] = meaning.split(/(?<=\w\.) (?!With ')(?=[A-Z])/)
   return { value: placeholder(type), help: `${sentence} Default: ${fallback.replaceAll(/`|'(\w+)'/g, '$1')}.` }
 }
 
@@ -35,7 +35,7 @@ export function flagsOf(fields: Fields): Flags {
       .slice(0, -1)
       .split('. ')
       .map((sentence) => sentence.charAt(0).toLowerCase() + sentence.slice(1))
-    if (value === 'TIME') clauses.push('such as 2031-12-24T18:00Z')
+    if (value === 'TIME') clauses[0] += ', such as 2031-12-24T18:00Z'
     if (value !== undefined && schema.default !== undefined) clauses.push(`default: ${show(schema.default)}`)
     const text = clauses
       .join('; ')

@@ -34,7 +34,6 @@ function callRoute(right: 'read' | 'write', summary: string): Route<ReplyAnswer>
       if (!Array.isArray(input)) throw badArgument('input', 'an array of arguments', input)
       return input.map((argument) => fromJson(argument))
     },
-    ...(right === 'write' && { isAction: true }),
     answer: ({ troupe }, { query: { wait, ...target }, body: input, options: { signal } }) =>
       (troupe as typeof troupe & WithEntitiesByName)
         .entitiesByName()

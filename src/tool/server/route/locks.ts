@@ -30,7 +30,6 @@ export const LOCK_ROUTES: Routes = {
     summary: 'Acquire a lock, and wait for it in line. Extend it before its time is over.',
     access: WRITE,
     query: { lock: LOCK, ttl: TTL, wait: waitField('How long to wait.', 0, 0) },
-    isAction: true,
     answer: async (services, call) => {
       const { lock: name, ttl, wait } = call.query
       const how = wait === 0 ? { wait: false, signal: call.options.signal } : { timeout: wait, signal: call.lasting }
@@ -44,6 +43,7 @@ export const LOCK_ROUTES: Routes = {
     summary: 'Keep a lock for longer.',
     access: WRITE,
     query: { lock: LOCK, receipt: RECEIPT, ttl: TTL },
+    isAction: false,
     answer: async ({ nodes, clock, namespace }, { query: { lock, receipt, ttl } }) => {
       const change = { receipt, outcome: 'extend', lease: ttl, place: placeIn(namespace, 'lock', lock) } as const
       await nodes.askNode(nodeOf(receipt), 'settle', change)
@@ -54,7 +54,6 @@ export const LOCK_ROUTES: Routes = {
     summary: 'Release a lock.',
     access: WRITE,
     query: { lock: LOCK, receipt: RECEIPT },
-    isAction: true,
     answer: async ({ nodes, namespace }, { query: { lock, receipt } }) => {
       const change = { receipt, outcome: 'release', place: placeIn(namespace, 'lock', lock) } as const
       await nodes.askNode(nodeOf(receipt), 'settle', change)

@@ -1,6 +1,5 @@
 /** Makes a route of an operation. */
 
-import { defined } from '../../../base/argument.ts'
 import type { Fields, ValuesOf } from '../../operation/field.ts'
 import { type Operation, type Perform, performer } from '../../operation/operation.ts'
 import type { Changed } from '../schema/answer/basic.ts'
@@ -14,19 +13,17 @@ export interface Target<Query extends Fields, Subject> {
   readonly open: (services: Services, call: Call<ValuesOf<Query>, unknown>) => Subject | Promise<Subject>
 }
 
-interface Facts<Query, Body, Use, Answer> {
+interface Facts<Query, Body, Use, Answer> extends Pick<Route, 'isAction'> {
   /** Sentences that follow the summary of the operation. */
   readonly note?: string
   /** The parameters that only the route has. */
   readonly query?: Query
   /** The fields of the operation that are members of the body are no parameters. */
   readonly body?: BodyReader<Body>
-  /** Whether the audit lists each use of the route. Default: unless it only reads. */
-  readonly isAction?: boolean
   readonly answer: (use: Use, services: Services) => Answer | Promise<Answer>
 }
 
-type Use<Query, Body, Subject, Act> = Call<Query, Body> & { readonly subject: Subject; readonly perform: Act }
+type Use<Query, Body, Subject, Act> = Omit<Call<Query, Body>, 'undo'> & Readonly<{ subject: Subject; perform: Act }>
 
 export function routeOf<
   Subject,
@@ -47,13 +44,13 @@ export function routeOf<
     Answer
   >,
 ): Route<Answer> {
-  const { note = '', body, isAction = target.access.right !== 'read', answer } = facts
-  const fields = Object.entries(operation.fields as Fields).filter(([name]) => body?.members?.has(name) !== true)
+  const { note = '', answer, ...rest } = facts
+  const fields = Object.entries(operation.fields as Fields).filter(([name]) => !rest.body?.members?.has(name))
   return route<Fields, Answer, Body>({
+    ...rest,
     summary: `${operation.summary.replace(/^./, (letter) => letter.toUpperCase())}. ${note}`.trimEnd(),
     access: target.access,
     query: { ...target.query, ...Object.fromEntries(fields), ...facts.query },
-    ...defined({ body, isAction: isAction || undefined }),
     answer: async (services, given) => {
       const call = given as Call<ValuesOf<Names> & Input & ValuesOf<Query>, Body>
       const subject = await target.open(services, call)

@@ -77,7 +77,6 @@ export const QUEUE_ROUTES: Routes = {
       limit: LIMIT,
       background: BACKGROUND,
     },
-    isAction: true,
     answer: (services, call) => {
       const { queue: name, background: _background, ...selection } = call.query
       const queue = services.troupe.queue(queueNamed(name))
@@ -96,7 +95,6 @@ export const QUEUE_ROUTES: Routes = {
       limit: LIMIT,
       background: BACKGROUND,
     },
-    isAction: true,
     answer: async (services, call) => {
       const { troupe, clock } = services
       const { queue: name, to, background: _background, ...selection } = call.query
@@ -115,7 +113,6 @@ export const QUEUE_ROUTES: Routes = {
     summary: 'Deliver a message now: a delayed one, or a dead letter.',
     access: ADMIN,
     query: { queue: QUEUE, id: text('The id of the message.') },
-    isAction: true,
     answer: async ({ troupe, clock, queueTime }, { query: { queue: name, id }, options }) => {
       const queue = troupe.queue(queueNamed(name))
       // Moving a message would take it from its worker.

@@ -66,8 +66,8 @@ interface Facts<Query extends Fields, Body, Answer> {
   readonly needs?: (body: Body) => readonly Need[]
   /** Default: `parseJson`. */
   readonly parse?: (text: string) => unknown
-  /** Whether the audit lists each use of the route. */
-  readonly isAction?: true
+  /** Whether the audit lists each use of the route. Default: if it needs the right `write` or `admin`. */
+  readonly isAction?: boolean
   readonly answer: (services: Services, call: Call<ValuesOf<Query>, Body>) => Answer | Promise<Answer>
 }
 
@@ -101,6 +101,7 @@ export function route<Query extends Fields, Answer, Body = undefined>(
 ): Route<Answer> {
   const { answer, body: readBody, needs, parse = parseJson, ...rest } = facts
   return {
+    isAction: ['write', 'admin'].includes(facts.access.right),
     ...rest,
     takesBody: readBody !== undefined,
     run: async (services, asked) => {

@@ -37,8 +37,8 @@ interface Checked<Answer> {
 
 const PUBLISHER: Target<{ readonly topic: typeof TOPIC }, Pick<TroupeTopic<unknown>, 'publish'>> = {
   ...onTopic('write'),
-  open: ({ publisher }, { query, options }) => ({
-    publish: (value, how = {}) => publisher.publish(query.topic, value, how, options),
+  open: ({ troupe, publisher }, { query, options }) => ({
+    publish: (value, how) => publisher.use(query.topic, options, (topic) => troupe.topic(topic).publish(value, how)),
   }),
 }
 
@@ -54,7 +54,6 @@ export const SEND_ROUTES: Routes = {
     access: TO_QUEUE,
     query: { queue: QUEUE },
     body: members<'POST /api/messages/send'>('messages'),
-    isAction: true,
     answer: async ({ troupe, clock }, { query, body, header, options }) => {
       const definition = queueNamed(query.queue)
       const queue = troupe.queue(definition)
@@ -80,7 +79,6 @@ export const SEND_ROUTES: Routes = {
     access: TO_TOPIC,
     query: { topic: TOPIC },
     body: (json) => readEach('records', members<'POST /api/records/publish'>('records')(json).records, readRecord),
-    isAction: true,
     answer: async ({ troupe, publisher }, { query, body, header, options }) => {
       if (body.length === 0) return { items: [] }
       const items = await publisher.use(query.topic, options, (definition) => {

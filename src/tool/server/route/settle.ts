@@ -2,10 +2,9 @@
 
 import { entryName } from '../../../api/message/effects.ts'
 import { badArgument, checkChoice, defined, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
-import { checkedDuration, type Duration } from '../../../base/duration.ts'
+import { checkedDuration } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { renamed } from '../../../base/former-names.ts'
-import type { Millis } from '../../../base/time.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
 import { QUEUE } from '../../operation/dataset.ts'
 import { failureOf } from '../http/failure.ts'
@@ -24,6 +23,7 @@ import { tracedPlan } from './sent.ts'
 const CONSUME = { right: 'consume', kind: 'queue', name: 'queue' } as const
 const OUTCOMES = ['acknowledge', 'retry', 'reject', 'release', 'extend'] as const
 const RESULT_AND_CHANGES = ['result', 'retention', 'set', 'delete', 'send', 'publish'] as const
+const DURATIONS = ['delay', 'lease', 'retention', 'ttl', 'retry', 'first', 'most', 'window', 'maxDelay']
 const ERROR_MEMBERS: ReadonlySet<string> = new Set(['name', 'message', 'code', 'stack'])
 /** A settlement may have to travel to another server, in a message of at most 1 MiB. */
 const SETTLEMENT_LIMIT_BYTES = 1_000_000
@@ -90,7 +90,7 @@ export const SETTLE_ROUTES: Routes = {
 
 function readSettlement(json: unknown): Read {
   const body = readMembers(renamed(json as object, { keep: 'retention' }))
-  const { set, delete: deleted, send, publish, delay, lease, retention, ...rest } = body
+  const { set, delete: deleted, send, publish, retention, ...rest } = inMillis(body)
   checkChoice('outcome', body.outcome, OUTCOMES)
   nodeOf(body.receipt)
   checkError(body.error ?? '')
@@ -98,18 +98,20 @@ function readSettlement(json: unknown): Read {
   checkOutcome(body, 'extend', ['progress'])
   if (retention !== undefined && body.result === undefined)
     throw invalidArgument('`retention` says how long a result is kept: add `result`, or leave `retention` out')
-  const times = {
-    delay: inMillis('delay', delay),
-    lease: inMillis('lease', lease),
-    keep: inMillis('retention', retention),
-  }
-  const settlement = { ...rest, ...defined(times) }
+  const settlement = { ...rest, ...defined({ keep: retention }) } as Settlement
   const lists = defined({ set, delete: deleted, send, publish })
   return { settlement, plan: Object.keys(lists).length === 0 ? undefined : readPlan(lists) }
 }
 
-function inMillis(name: string, given: Duration | undefined): Millis | undefined {
-  return typeof given === 'string' ? checkedDuration(name, given) : given
+/** Converts the texts of durations: the server that holds the message may have a version that takes only numbers. */
+function inMillis<Part>(part: Part): Part {
+  if (typeof part !== 'object' || part === null || Array.isArray(part)) return part
+  const converted = Object.entries(part).map(([name, given]: [string, unknown]) => {
+    const isText = typeof given === 'string' && DURATIONS.includes(name) && (name !== 'ttl' || given !== 'never')
+    if (isText) return [name, checkedDuration(name, given)]
+    return [name, name === 'retry' || name === 'deduplicate' ? inMillis(given) : given]
+  })
+  return Object.fromEntries(converted)
 }
 
 function checkError(error: NonNullable<SettleBody['error']>): void {
@@ -155,7 +157,7 @@ function settler(services: Services, { query, header, options, may }: SettleCall
     if ([plan, result, progress].every((part) => part === undefined) && typeof (error ?? '') === 'string')
       return nodes.askNode(nodeOf(receipt), 'settle', { ...settlement, place })
     const changes = plan && {
-      plan: tracedPlan(plan, header),
+      plan: tracedPlan({ ...plan, set: plan.set.map(inMillis), send: plan.send.map(inMillis) }, header),
       datasets: await findDatasets(lister, plan, findMap, options),
     }
     const whole = { ...settlement, ...defined({ changes }), place }

@@ -29,7 +29,6 @@ export const TASK_ROUTES: Routes = {
     summary: 'Stop a long action. Its changes so far stay.',
     access: { right: 'admin', kind: 'queue', name: 'queue' },
     query: { queue: QUEUE, id: text('The id of the task.') },
-    isAction: true,
     answer: async ({ nodes, namespace, nodeNames }, { query: { queue, id }, options }) => {
       const { answers, silent } = await nodes.ask('stopTask', { namespace, queue, id }, await nodeNames(options))
       if ([...answers.values()].includes(true)) return { changed: 1 }

@@ -40,6 +40,7 @@ export const TRACE_ROUTES: Routes = {
   'POST /v1/traces': route({
     summary: 'Take spans of the application by OTLP/HTTP with JSON, to show them among those of Troupe.',
     access: { right: 'write', kind: 'cluster' },
+    isAction: false,
     query: {},
     // OTLP, OpenTelemetry's protocol, allows large numbers without quotes.
     parse: parseAnyJson,

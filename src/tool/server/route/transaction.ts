@@ -13,7 +13,6 @@ export const TRANSACTION_ROUTES: Routes = {
     query: {},
     body: readPlan,
     needs: needsOf,
-    isAction: true,
     answer: (services, { body, header, options, may }) => {
       const findMap: MapFinder = (map, rights, needsTtl) =>
         meantMap(services, { query: { map }, options, may, needsTtl }, ...rights)

@@ -1,9 +1,9 @@
 /** Publishes records to topics that a client names. */
 
-import type { PublishOptions, TopicDefinition } from '../../../api/message/topic.ts'
+import type { TopicDefinition } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
-import type { CallOptions, Published } from '../../../contract/contract.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
 import { topicNamed } from '../../operation/dataset.ts'
 
 /** How long the server uses a topic's definition before it looks the definition up again. */
@@ -26,11 +26,6 @@ export class RecordPublisher {
   constructor(troupe: Troupe, clock: Clock) {
     this.#troupe = troupe
     this.#clock = clock
-  }
-
-  /** @param call limits the search for the topic */
-  publish(name: string, value: unknown, options: PublishOptions, call: CallOptions = {}): Promise<Published> {
-    return this.use(name, call, (definition) => this.#troupe.topic(definition).publish(value, options))
   }
 
   /** Calls a function that publishes at least one record with the definition of the topic. */

@@ -1,6 +1,8 @@
 /** The HTTP API and the command line read the same fields. */
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { defineTopic } from '../../../../src/api/message/topic.ts'
+import { PeerServers } from '../../../../src/tool/server/service/peer-servers.ts'
 import { FakeTerminal } from '../cli/fake-terminal.ts'
 import { TestApi } from '../server/api.ts'
 
@@ -55,6 +57,44 @@ test.each([{ retention: '1h' }, { keep: 3_600_000 }])('a settlement with %j keep
   await expect(api.get('POST /api/settle', JOBS, { keep: 1, retention: 1, ...settlement })).rejects.toThrow('differ')
   await api.get('POST /api/settle', JOBS, settlement)
   expect(await api.get('GET /api/result', `${JOBS}&id=${id}`)).toMatchObject({ result: 7 })
+})
+
+test('a server forwards the durations of a settlement as numbers, which older servers need', async () => {
+  const askNode = vi.spyOn(PeerServers.prototype, 'askNode')
+  const changes = (hour: unknown) => ({
+    set: [hour, 'never'].map((ttl, at) => ({ map: 'm', key: `${at}s`, value: { ttl: '1h' }, ttl })),
+    send: [
+      { queue: 'jobs', value: 1, ttl: hour, retry: hour, deduplicate: '1h', headers: { delay: '1h' } },
+      {
+        queue: 'jobs',
+        value: 2,
+        delay: hour,
+        retry: { first: hour, most: hour },
+        deduplicate: { id: 'a', window: hour },
+      },
+    ],
+  })
+  const { receipt } = await received()
+  await api.get('POST /api/settle', JOBS, { receipt, outcome: 'acknowledge', ...changes('1h') })
+  expect(askNode.mock.lastCall?.[2]).toMatchObject({ changes: { plan: changes(3_600_000) } })
+  askNode.mockRestore()
+})
+
+test('`troupe topic publish` keeps the rules that its topic got while the command waited for its input', async () => {
+  terminal.input = async function* () {
+    await terminal.troupe.topic(defineTopic('orders', { retention: '30d' })).publish('first')
+    yield Buffer.from('second')
+  }
+  expect(await terminal.run('topic publish orders -')).toBe(0)
+  expect(await terminal.troupe.cluster.topics()).toMatchObject([{ rules: { keepMs: 30 * 86_400_000 } }])
+})
+
+test.each(['runs', 'watch'])('`troupe workflow %s` refuses a wrong limit before it connects', async (name) => {
+  expect([await terminal.run(`workflow ${name} --limit 0`), terminal.connectedTo]).toEqual([2, []])
+})
+
+test('the error for a wrong time to live names the value `never`', async () => {
+  await expect(api.get('PUT /api/value', '?map=m&key=k&ttl=forever', 1)).rejects.toThrow("or 'never'")
 })
 
 test('the module `all` means all modules also over HTTP', async () => {

@@ -15,9 +15,10 @@ import { toolDefinition } from '../../../../api/data/map/map-kind.ts'
 import { checkName } from '../../../../api/data/name.ts'
 import type { ConversionProgress } from '../../../../api/runtime/conversion/copy.ts'
 import { defined } from '../../../../base/argument.ts'
+import { KIND } from '../../../operation/dataset.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
 import { KIND_FLAG } from '../../client/dataset.ts'
-import { kindOf, meantMap } from '../../client/map-name.ts'
+import { meantMap } from '../../client/map-name.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { progressReporter } from '../../line/progress.ts'
@@ -78,7 +79,7 @@ const accept: Command = {
 export const CONVERT_COMMANDS: readonly Command[] = [convert, accept]
 
 function targetOf(line: CommandLine): MapIdentity {
-  const kind = kindOf(line, 'to-kind')
+  const kind = line.read('to-kind', KIND)
   const place = defined({ sharding: line.text('sharding'), placement: line.text('placement') })
   const hasPlace = Object.keys(place).length > 0
   if (kind === undefined && !hasPlace)

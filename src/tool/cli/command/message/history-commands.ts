@@ -9,7 +9,7 @@ import type { Command } from '../../line/command.ts'
 import { following } from '../../line/result.ts'
 import { headersOf } from '../../line/value.ts'
 import { row, show } from '../../terminal/text.ts'
-import { ON_QUEUE, withQueue } from './queue-commands.ts'
+import { ON_QUEUE } from './queue-commands.ts'
 
 const SHOWN_MESSAGES = 100
 const HISTORY_NOTE = 'The application must define the queue with the option `history`.'
@@ -52,7 +52,7 @@ const events: Command = {
   ],
   notes: [HISTORY_NOTE],
   awaits: (line) => `an event of the queue ${line.parameter(0)}`,
-  run: withQueue((queue, line, terminal) => {
+  run: ON_QUEUE.open((queue, line, terminal) => {
     const signal = terminal.interruption()
     const all = queue.events({ signal, ...defined({ from: line.text('from') }) })
     return following(line, signal, all, (event) => ({ json: event, text: () => eventText(event) }))

@@ -16,7 +16,7 @@ import { failed, type Result } from '../../line/result.ts'
 import { givenValue, lineValues, VALUE_FLAGS } from '../../line/value.ts'
 import { columns } from '../../terminal/layout.ts'
 import { elapsed, row, show } from '../../terminal/text.ts'
-import { ON_QUEUE, withQueue } from './queue-commands.ts'
+import { ON_QUEUE } from './queue-commands.ts'
 import { sendLines } from './send-lines.ts'
 
 const STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
@@ -84,7 +84,7 @@ const peek: Command = {
 and a message that a worker has ('leased') has the worker's name, the attempt, and how long that has taken so far.
 Messages that are not due yet come last, with the time of their next attempt.`,
   ],
-  run: withQueue(async function* (queue, line, terminal) {
+  run: ON_QUEUE.open(async function* (queue, line, terminal) {
     const wanted = line.choice('state', STATES)
     const limit = line.count('limit') ?? PEEK_LIMIT
     // Read one more message, to learn whether the list is whole.
@@ -135,7 +135,7 @@ const move: Command = {
     ['troupe queue move emails 3.1700000000000000 --at 2031-12-24T18:00Z', 'deliver later'],
   ],
   notes: ['If there is no such message, or it is a dead letter, the exit code is 1.'],
-  run: withQueue(async (queue, line) => {
+  run: ON_QUEUE.open(async (queue, line) => {
     const delay = line.milliseconds('delay', 0)
     const at = line.time('at') ?? (delay === undefined ? undefined : Date.now() + delay)
     if (at === undefined || (delay !== undefined && line.has('at'))) {

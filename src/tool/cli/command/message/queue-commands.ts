@@ -15,13 +15,21 @@ import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { flagsOf } from '../../line/option-flag.ts'
 import { progressReporter } from '../../line/progress.ts'
-import { listing, type Result, type Results } from '../../line/result.ts'
+import { listing, type Result } from '../../line/result.ts'
 import { headersOf } from '../../line/value.ts'
 import { elapsed, row } from '../../terminal/text.ts'
 
-type Use = (queue: TroupeQueue<unknown>, line: CommandLine, terminal: Terminal) => Results
-
-export const ON_QUEUE: Target<TroupeQueue<unknown>> = { open: withQueue }
+/** The queue must exist, and so must that of the option `--to`. */
+export const ON_QUEUE: Target<TroupeQueue<unknown>> = {
+  open: (use) => (line, terminal) => {
+    const queue = queueNamed(line.parameter(0))
+    const all = [queue, ...line.texts('to').slice(-1).map(queueNamed)]
+    return withClient(line, terminal, async (client) => {
+      for (const { name } of all) await checkQueue(client, name, callOptions(line))
+      return use(client.queue(queue), line, terminal)
+    })
+  },
+}
 
 const REPORT_MS = 1000
 
@@ -68,7 +76,7 @@ const stats: Command = {
   flags: CLIENT_FLAGS,
   examples: [['troupe queue stats emails', 'counts and workers']],
   notes: ['A worker that hangs has a last poll that is long ago.'],
-  run: withQueue(async (queue, line) => {
+  run: ON_QUEUE.open(async (queue, line) => {
     const found = await queue.stats(callOptions(line))
     return { json: found, text: statsText(found) }
   }),
@@ -106,7 +114,7 @@ const purge: Command = {
     [`troupe queue purge emails --what dead --error 'no such user'`, 'those with this error'],
   ],
   notes: ['Prints the number of removed messages.', DEAD_LETTER_NOTE],
-  run: withQueue(async (queue, line, terminal) => {
+  run: ON_QUEUE.open(async (queue, line, terminal) => {
     const what = line.read('what', WHAT)
     if (what === 'dead') return workThrough(line, terminal, 'removed', (options) => queue.purge(what, options))
     const other = Object.keys(DEAD_LETTER_FLAGS).find((flag) => line.has(flag))
@@ -147,35 +155,14 @@ const redrive: Command = {
     [`troupe queue redrive emails --error 'no such user' --to bounced`, 'to another queue'],
   ],
   notes: ['The oldest come first, and their attempts start at 0 again. Prints their number.', DEAD_LETTER_NOTE],
-  run: (line, terminal) => {
-    const definition = queueNamed(line.parameter(0))
-    const target = line.text('to')
-    const to = target === undefined ? undefined : queueNamed(target)
-    return withClient(line, terminal, async (client) => {
-      for (const { name } of to === undefined ? [definition] : [definition, to])
-        await checkQueue(client, name, callOptions(line))
-      const messages = line.count('rate', 1)
-      const more = defined({ rate: messages === undefined ? undefined : { limit: messages, per: 1000 }, to })
-      const queue = client.queue(definition)
-      return workThrough(line, terminal, to === undefined ? 'redriven' : 'moved', (options) =>
-        queue.redrive({ ...options, ...more }),
-      )
-    })
-  },
+  run: ON_QUEUE.open((queue, line, terminal) => {
+    const [to, limit] = [line.text('to'), line.count('rate', 1)]
+    const more = { ...(to && { to: queueNamed(to) }), ...(limit && { rate: { limit, per: 1000 } }) }
+    return workThrough(line, terminal, to ? 'moved' : 'redriven', (options) => queue.redrive({ ...options, ...more }))
+  }),
 }
 
 export const QUEUE_COMMANDS: readonly Command[] = [list, stats, pause, resume, purge, remove, redrive]
-
-/** Runs a command on a queue that must exist. */
-export function withQueue(use: Use): Command['run'] {
-  return (line, terminal) => {
-    const definition = queueNamed(line.parameter(0))
-    return withClient(line, terminal, async (client) => {
-      await checkQueue(client, definition.name, callOptions(line))
-      return use(client.queue(definition), line, terminal)
-    })
-  }
-}
 
 function rowOf(queue: NamedQueueStats): readonly string[] {
   const { name, waiting, delayed, leased, dead, oldestWaitingMs, consumers, unknown = [] } = queue

@@ -24,10 +24,11 @@ const POSITIONS = 'earliest, latest, a time, how long ago (10m), or PARTITION:OF
 export const ON_TOPIC: Target<TroupeTopic<unknown>> = onSubject((client, line) =>
   knownTopic(client, line.parameter(0), callOptions(line)),
 )
-/** The topic need not exist. */
-const ON_ANY_TOPIC = onSubject(async (client, line) =>
-  client.topic(await topicNamed(client, line.parameter(0), callOptions(line))),
-)
+/** The topic need not exist. Its rules are read after the value has arrived: older rules could undo a change. */
+const ON_ANY_TOPIC = onSubject<Pick<TroupeTopic<unknown>, 'publish'>>((client, line) => ({
+  publish: async (value, options) =>
+    client.topic(await topicNamed(client, line.parameter(0), callOptions(line))).publish(value, options),
+}))
 
 const list: Command = {
   name: 'topics',
@@ -55,10 +56,10 @@ const publish = commandOf(PUBLISH_RECORD, ON_ANY_TOPIC, {
     `Prints partition and offset when a majority has the record on disk (or as the durability of the cluster says). An
 existing topic keeps its options; a new one has 8 partitions and keeps records for 7 days.`,
   ],
-  run: async ({ perform, subject: topic, line, terminal }) => {
+  run: async ({ perform, line, terminal }) => {
     const published = await perform({ value: await givenValue(line, 1, terminal) })
     const [{ partition, receipt }, offset] = [published, offsetOf(published)]
-    const facts = { topic: topic.name, partition, offset, receipt }
+    const facts = { topic: line.parameter(0), partition, offset, receipt }
     return { json: facts, text: `partition ${partition}, offset ${offset ?? 'unknown'}` }
   },
 })

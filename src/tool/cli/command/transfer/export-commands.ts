@@ -18,7 +18,7 @@ import { flagsOf } from '../../line/option-flag.ts'
 import { progressReporter } from '../../line/progress.ts'
 import type { Result } from '../../line/result.ts'
 import { json } from '../../terminal/text.ts'
-import { withQueue } from '../message/queue-commands.ts'
+import { ON_QUEUE } from '../message/queue-commands.ts'
 import { ON_TOPIC } from '../message/topic-commands.ts'
 import { CsvTable } from './format/csv-writer.ts'
 import { type ExportedRecord, exportedRecord, notCarried, type RecordFields } from './format/record-line.ts'
@@ -102,7 +102,7 @@ and flows be.`,
     CSV_NOTE,
     MOMENT_NOTE,
   ],
-  run: withQueue(async function* (queue, line, terminal) {
+  run: ON_QUEUE.open(async function* (queue, line, terminal) {
     if (isPartOfRuns(queue.name)) yield { note: RUNS_NOTE }
     const unlisted = async (): Promise<void> => {
       if ((await queue.stats(callOptions(line))).leased === 0) return
