@@ -78,7 +78,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   CONFLICT: failed(
     false,
-    'The present state rules the call out: `ifRevision` is not the current revision (`details.revision`), what you want to reset or delete is still in use, or the name exists with other settings. Read the state again and decide anew. For a map entry, `update` does both.',
+    'The call conflicts with the present state: `ifRevision` is not the current revision (`details.revision`), what you want to reset or delete is still in use, or the name exists with other settings. Read the state again before you retry. For a map entry, `update` reads and retries for you.',
   ),
   COMPACTED: failed(
     false,
@@ -106,7 +106,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   FULL: failed(
     true,
-    'The queue has reached its `limit`, or the shard one of its own limits. Send more slowly, add workers, or choose another `overflow`.',
+    'The queue has reached its `limit`, or its shard has reached a limit. Send more slowly, add workers, or choose another `overflow`.',
   ),
   DEAD_LETTER: failed(
     false,
@@ -114,7 +114,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   HANDLER_FAILED: failed(
     false,
-    'A handler has thrown an error in a call through the HTTP API, or the handler of an update has thrown an error of Troupe. An entity has not changed, but a run keeps what its handler has done. `details.failure` describes the error. Correct the call or the handler.',
+    'A handler has thrown an error in a call through the HTTP API, or the handler of an update has thrown an error of Troupe. The state of an entity stays unchanged, but a workflow run keeps the changes of the failed handler. `details.failure` describes the error. Correct the call or the handler.',
   ),
   CLOSED: failed(false, 'The handle, connection or node is closed. Open a new one.'),
   ABORTED: failed(
@@ -139,7 +139,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   UNAUTHENTICATED: failed(
     false,
-    'The other node or client has another `secret`, or one of the two has no valid certificate. Give every node and client of the cluster the same secret, and certificates of the same authority. For the HTTP API: the token is missing, has ended or belongs to another cluster. Make one with `troupe token`.',
+    'The other node or client has another `secret`, or one of the two has no valid certificate. Give every node and client of the cluster the same secret, and certificates of the same authority. For the HTTP API: the token is missing, has expired or belongs to another cluster. Make one with `troupe token`.',
   ),
   FORBIDDEN: failed(
     false,
@@ -197,7 +197,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   },
   ACTOR_ENDED: failed(
     true,
-    'The actor has ended or never ran; `details.reason` says why. If its `outcome` is `unknown`, a handler had begun. Call the actor by its name, which leads to its successor, or start it again.',
+    'The actor has ended or never ran; `details.reason` says why. If its `outcome` is `unknown`, a handler had begun. Call the actor by its name to reach a restarted one, or start it again.',
   ),
   DEADLOCK: failed(
     false,
@@ -205,11 +205,11 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   CANCELLED: failed(
     false,
-    'The run of a workflow was cancelled or killed, as `details.state` says. In the code of the run, let this error pass, so that the run is undone.',
+    'The run of a workflow was cancelled or killed, as `details.state` says. In the code of the run, do not swallow this error, so that the undo steps run.',
   ),
   DIVERGED: failed(
     false,
-    'The code of a workflow does not fit the history of a run, or awaits something other than the run. The run is paused. Correct the code: the run goes on after the deploy.',
+    'The code of a workflow does not fit the history of a run, or awaits a promise that does not come from `run`. The run is paused. Correct the code: the run goes on after the deploy.',
   ),
   INTERNAL: failed(false, 'This is a bug in Troupe. Please report it with the message.'),
 }

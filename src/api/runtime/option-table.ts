@@ -33,7 +33,7 @@ import {
 } from './option-value.ts'
 
 /**
- * Where an acknowledged write is, on a majority of the replicas: on disk, in the operating system's cache, or in
+ * Where a majority of the replicas must have a write before it is acknowledged: on disk, in the operating system's cache, or in
  * memory.
  */
 export type Durability = 'disk' | 'os' | 'memory'
@@ -166,7 +166,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none (in memory)',
     variable: 'TROUPE_DATA_DIR',
     meaning: 'The directory for the log, the snapshots and the identity of the node.',
-    cost: 'Without it, all data is lost when the process ends. If the directory is lost, start the node with a copy from before its last start while all other nodes run: they bring it up to date.',
+    cost: 'Without it, all data is lost when the process ends. If the directory is lost, you can use a copy of it from before the last start of the node. All other nodes must run then: they bring the node up to date.',
     read: text,
   },
   listen: {
@@ -204,8 +204,8 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'as many as `join` names; 0 if this node is not among them; 3 with automatic `roles`',
     variable: 'TROUPE_FOUNDERS',
     meaning:
-      'How many new nodes at least create a cluster together. Set it if `join` names a service behind which all nodes are, such as a headless service of Kubernetes.',
-    cost: 'The nodes wait until so many of them have met, and while an address in `join` is silent. Nodes that start later join the cluster, whatever their number is.',
+      'The least number of new nodes that create a cluster together. Set it if `join` names one service for all nodes, such as a headless service of Kubernetes.',
+    cost: 'The nodes wait until this many have met and each address in `join` answers. Any number of nodes can join later.',
     read: integer(1, 64),
   },
   connect: {
@@ -224,7 +224,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: '0 (no wait)',
     variable: 'TROUPE_WAIT_FOR_CLUSTER',
     meaning:
-      'How long `open` waits until the cluster takes writes, with `join` or `connect`. Then it fails with `NO_QUORUM` or `UNREACHABLE`, and names the missing nodes. With any engine, it also waits while `troupe migrate` fills it.',
+      'How long `open` waits until the cluster takes writes, with `join` or `connect`. Then it fails with `NO_QUORUM` or `UNREACHABLE`, and names the missing nodes. `open` also waits while `troupe migrate` copies data into the engine of this program.',
     cost: 'Without it, `open` does not wait for other nodes, and calls fail if these take longer than the `timeout`. With it, a program that opens several nodes must open them at the same time.',
     read: duration(0, Number.POSITIVE_INFINITY),
   },
@@ -244,7 +244,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none',
     variable: 'TROUPE_ZONE',
     meaning:
-      'The zone of this node, such as its availability zone or rack, in the same form as its name. The replicas of a shard go to different zones. Set it on all nodes.',
+      'The zone of this node, such as its availability zone or rack. The rules for names are those of `node`. The replicas of a shard go to different zones. Set it on all nodes.',
     cost: 'A cluster survives the loss of a zone only if it has at least three. With three, each zone stores all data, however few nodes it has. Replicas move when a node starts with another zone.',
     read: id,
   },
@@ -254,7 +254,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none',
     variable: 'TROUPE_CLUSTER',
     meaning:
-      'The name of the cluster, in the same form as that of a node. Nodes and clients with another name are refused.',
+      'The name of the cluster. The rules for names are those of `node`. Nodes and clients with another name are refused.',
     cost: 'It is fixed as soon as there is data.',
     read: id,
   },
@@ -264,7 +264,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none',
     variable: 'TROUPE_NAMESPACE',
     meaning:
-      "The namespace of this application, in the same form as the name of a node. Applications with different namespaces can use the same names for maps, queues, topics, locks and everything else. With '*', lists show all namespaces.",
+      "The namespace of this application. The rules for names are those of `node`. Applications with different namespaces can use the same names for maps, queues, topics, locks and everything else. With '*', lists show all namespaces.",
     cost: 'Nothing moves when you change it: data that was stored without a namespace, or in another one, stays there.',
     read: namespace,
   },
@@ -294,7 +294,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none (no encryption)',
     variable: 'TROUPE_TLS_CERTIFICATE',
     meaning:
-      'The file with the certificate of this process, in the format PEM. All connections between nodes and clients then use TLS 1.3. It needs `tlsKey` and `tlsAuthority`. The files are read again when they change.',
+      'The file with the certificate of this process, in PEM format. All connections between nodes and clients then use TLS 1.3. It needs `tlsKey` and `tlsAuthority`. The files are read again when they change.',
     cost: 'Every node and every client of the cluster needs a certificate. A process without one is refused. Encryption takes processor time for each frame.',
     read: text,
   },
@@ -303,7 +303,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     type: 'path',
     default: 'none',
     variable: 'TROUPE_TLS_KEY',
-    meaning: 'The file with the private key of the certificate, in the format PEM and without a password.',
+    meaning: 'The file with the private key of the certificate, in PEM format and without a password.',
     cost: 'A program that can read the file can pose as this process.',
     read: text,
   },
@@ -312,7 +312,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     type: 'path',
     default: 'none',
     variable: 'TROUPE_TLS_AUTHORITY',
-    meaning: 'The file with the authorities whose certificates this process accepts, in the format PEM.',
+    meaning: 'The file with the authorities whose certificates this process accepts, in PEM format.',
     cost: 'Every process with a certificate of these authorities can connect: use an authority that serves only this cluster, or set a `secret` too.',
     read: text,
   },
@@ -322,7 +322,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "'disk' with `dataDir`, else 'memory'",
     variable: 'TROUPE_DURABILITY',
     meaning:
-      'Where an acknowledged write is, on a majority of the replicas: on their disks, in the caches of their operating systems, or in the memory of their processes.',
+      'Where a majority of the replicas must have a write before it is acknowledged: on their disks, in the caches of their operating systems, or in the memory of their processes.',
     cost: "'os' loses the newest writes when a majority of the machines lose power at once, 'memory' when a majority of the processes end.",
     read: oneOf('disk', 'os', 'memory'),
   },
@@ -343,7 +343,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: '3',
     variable: 'TROUPE_COPIES',
     meaning:
-      'How many nodes keep a copy of each shard, if there are as many. With 3, the data survives the loss of one node, with 5 that of two. The highest number that a node asks for holds for the whole cluster.',
+      'How many nodes keep a copy of each shard, if the cluster has enough nodes. With 3, the data survives the loss of one node, with 5 that of two. The highest number that a node asks for holds for the whole cluster.',
     cost: 'Five copies need more disk, memory and network, and nothing reduces them to three again. You can change the option while the cluster serves: restart one node with it.',
     read: copies,
   },
@@ -353,8 +353,8 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "'manual'",
     variable: 'TROUPE_ROLES',
     meaning:
-      "With 'manual', each node keeps a share of the data. With 'automatic', the cluster chooses as many nodes as `copies` says. The others forward calls, and take the place of a node that is gone or has lost its disk. Set it on all nodes.",
-    cost: "With 'automatic', replicas can come and go without an operator, but each must have room for all data.",
+      "With 'manual', each node keeps a share of the data. With 'automatic', the cluster chooses 3 or 5 nodes (`copies`) to keep the data. The others forward calls, and take the place of a node that is gone or has lost its disk. Set it on all nodes.",
+    cost: "With 'automatic', nodes can come and go without an operator, but each must have room for all data.",
     read: oneOf('manual', 'automatic'),
   },
   takeOverAfter: {
@@ -374,7 +374,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     variable: 'TROUPE_REJOIN',
     meaning:
       "With 'manual', the cluster refuses a member that returns with an empty data directory, until you run `troupe replace`. With 'automatic', the cluster replaces that member by itself, as long as all other members are up. Set it on all nodes.",
-    cost: "With 'automatic', a node whose disk was only not mounted counts as emptied, and its old directory is never accepted again.",
+    cost: "With 'automatic', a node that starts without its disk mounted counts as empty, and its old directory is never accepted again.",
     read: oneOf('manual', 'automatic'),
   },
   activation: {
@@ -394,7 +394,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     variable: 'TROUPE_BALANCING',
     meaning:
       "With 'automatic', the cluster splits range shards that are busy or large, and merges them when they are idle. With 'manual', only `troupe split` and `troupe merge` do. Set it on all nodes.",
-    cost: 'A split or merge copies the keys that move, whose calls pause for a moment at its end.',
+    cost: 'A split or merge copies the keys that move. Calls for these keys pause for a moment at the end.',
     read: oneOf('automatic', 'manual'),
   },
   reads: {
@@ -403,7 +403,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "'quorum'",
     variable: 'TROUPE_READS',
     meaning:
-      "How a leader makes sure that its answer to a read is current. With 'quorum' it asks a majority in each turn. With 'lease' the others promise for half a second at a time to elect nobody else, and the leader answers alone. Set it on all nodes.",
+      "How a leader makes sure that its answer to a read is current. With 'quorum' it asks a majority for each batch of reads. With 'lease' the others promise for half a second at a time to elect nobody else, and the leader answers alone. Set it on all nodes.",
     cost: "With 'lease', nodes compare their clocks, and ask a majority again while the speeds differ by more than 11 %. A sudden change is noticed too late: reads may return old data just after a clock changes its speed, or has stood still while a virtual machine was suspended. A new leader may have to wait half a second longer.",
     read: oneOf('quorum', 'lease'),
   },
@@ -413,7 +413,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "'thread'",
     variable: 'TROUPE_ENGINE',
     meaning: 'Where the engine runs: in a thread of its own, or on the event loop of the application.',
-    cost: "'inline' saves each call the way to another thread and back, which takes as long as a write to a fast disk. In return the engine waits for your code and your code for the disk, and a handler that computes for a second makes the node lose its leaderships. Use it for a single node.",
+    cost: "'inline' saves each call a round trip to another thread, which takes as long as a write to a fast disk. In return the engine waits for your code and your code for the disk, and a handler that computes for a second makes the node lose its leaderships. Use it for a single node.",
     read: oneOf('thread', 'inline'),
   },
   electionTimeout: {
@@ -432,7 +432,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     variable: 'TROUPE_HEARTBEAT_INTERVAL',
     meaning:
       'How often a leader repeats messages that a follower has not confirmed. At most a third of `electionTimeout`.',
-    cost: 'Lower: lost messages are repeated sooner, for more packets.',
+    cost: 'Lower: lost messages are repeated sooner, but more packets are sent.',
     read: duration('10ms', '10s'),
   },
   memory: {
@@ -452,7 +452,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'that of `memory`',
     variable: 'TROUPE_MEMORY_MB',
     meaning: 'The same as `memory`, as a number.',
-    cost: 'If both are set, `memory` counts.',
+    cost: 'If both are set, `memory` takes precedence.',
     read: integer(...MEMORY_MB),
   },
   backup: {
@@ -492,7 +492,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     variable: 'TROUPE_OTLP',
     meaning:
       'The collector to which traces and metrics go by OTLP/HTTP, such as `http://localhost:4318`: Jaeger, Grafana Tempo, the OpenTelemetry Collector or a vendor. The variables `OTEL_*` work, too.',
-    cost: 'A thread of its own sends them. A collector that is away delays nothing; `troupe_spans_lost_total` counts the spans that it misses.',
+    cost: 'A thread of its own sends them. A collector that is down delays no call; `troupe_spans_lost_total` counts the spans that it misses.',
     read: (raw, name) => parseCollector(raw, name, OTLP),
   },
   zipkin: {
@@ -501,7 +501,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none',
     variable: 'TROUPE_ZIPKIN',
     meaning: 'The Zipkin server to which traces go, such as `http://localhost:9411`.',
-    cost: 'A thread of its own sends them. A server that is away delays nothing; `troupe_spans_lost_total` counts the spans that it misses.',
+    cost: 'A thread of its own sends them. A server that is down delays no call; `troupe_spans_lost_total` counts the spans that it misses.',
     read: (raw, name) => parseCollector(raw, name, ZIPKIN),
   },
   logLevel: {
@@ -549,7 +549,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     type: 'definitions',
     default: 'none',
     variable: undefined,
-    meaning: 'The entities that this process runs, as `defineEntity` returns them. Others can only call them.',
+    meaning: 'The entities that this process runs, as `defineEntity` returns them. Other processes can only call them.',
     cost: 'The entities are spread evenly over all processes that list them. If no running process lists a definition, calls of its entities time out.',
     read: entities,
   },
@@ -559,7 +559,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none',
     variable: undefined,
     meaning:
-      'The workflows that this process executes, as `defineWorkflow` returns them. Others can only start and operate runs.',
+      'The workflows that this process executes, as `defineWorkflow` returns them. Other processes can only start and operate runs.',
     cost: 'The runs are spread evenly over all processes that list their workflow. If no running process lists it, its runs wait.',
     read: workflows,
   },
@@ -579,7 +579,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "Troupe's own engine for everything",
     variable: undefined,
     meaning:
-      "Other engines for `maps`, `queues`, `topics` or `locks`, or for single queues. The rest belongs to `driver`, or to Troupe's own engine if an option for a node or a client is set in the code; otherwise it is missing, and environment variables are ignored.",
+      "Other engines for `maps`, `queues`, `topics` or `locks`, or for single queues. All other data goes to `driver`, or to Troupe's own engine if the code sets an option for a node or a client. With neither, only the listed parts work, and environment variables are ignored.",
     cost: 'A commit reaches another engine through an outbox, at least once. Entities and workflows need maps and locks in one engine.',
     read: drivers,
   },

@@ -37,7 +37,7 @@ export const READ_LOG: Operation<Cluster, Partial<Leveled>, ReturnType<Troupe['c
 }
 
 export const SET_LOG_LEVEL: Operation<Cluster, Leveled, Promise<readonly string[]>> = {
-  summary: 'set from which level on a module logs, on all nodes',
+  summary: 'set the log level of a module on all nodes',
   fields: {
     module: textOrEmpty('The module. Default: `all`, which means all that have no level of their own.'),
     level: withDefault(optionalChoice('The least important level that is logged.', LOG_LEVELS), 'info'),

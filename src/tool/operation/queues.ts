@@ -34,7 +34,7 @@ type Search = Pick<HistoryOptions, 'id' | 'key' | 'text' | 'error'> & {
 
 export const MESSAGE_NAME: FieldsOf<Named> = {
   id: optionalText('The id of the message.'),
-  deduplicate: optionalText('Instead of the id of the message: the id that its sender chose.', 'ID'),
+  deduplicate: optionalText('Name the message by the deduplication id that its sender chose.', 'ID'),
 }
 export const WHAT: Field<'waiting' | 'dead' | 'all'> = choice(
   'Which messages: waiting (all that are not dead), dead or all.',

@@ -18,7 +18,7 @@ const KEYED = {
 }
 
 export const TAKE_RATE: Operation<Limiter, Keyed & Taking, Promise<Verdict>> = {
-  summary: 'take a unit of a key from a rate limit',
+  summary: 'count a request of a key against a rate limit',
   fields: {
     ...KEYED,
     limit: required(optionalInteger('How many units a key gets in each period.', 1)),
@@ -31,7 +31,7 @@ export const TAKE_RATE: Operation<Limiter, Keyed & Taking, Promise<Verdict>> = {
 }
 
 export const RESET_RATE: Operation<Limiter, Keyed, Promise<void>> = {
-  summary: 'give a key all its units back',
+  summary: 'reset the rate limit of a key',
   fields: KEYED,
   // A reset does not depend on the rule.
   call: (troupe, { rate, key, ...options }) => troupe.rateLimit(rate, { limit: 1, per: 1 }).reset(key, options),

@@ -85,9 +85,9 @@ export const FORK_RUN: Operation<OnRun, Forking, Promise<RunHandle>> = {
   summary: 'start a new run with the history of a run up to a step',
   fields: {
     from: text('The name of the first step that the new run executes again.'),
-    count: optionalInteger("Which use of the step's name it is. Default: 1.", 1),
+    count: optionalInteger('If the run has several steps with this name: which one. Default: 1.', 1),
     newId: NEW_ID,
-    label: labels('A label that the new run has beside those of its origin'),
+    label: labels('A label to add to those of the original run'),
   },
   call: ({ run }, { newId, label, ...options }) => run.fork({ ...options, ...defined({ id: newId }), labels: label }),
 }

@@ -16,7 +16,7 @@ const INTRODUCTION = `troupe runs and talks to a cluster of Troupe nodes.
   troupe where hello --map greetings    show which node leads this key
   troupe queue send emails hello        send a message, which is kept until a worker has handled it
   troupe queue work emails -- cat       run a command for each message
-  troupe lock nightly -- ./backup.sh    run a command at most once at a time in the whole cluster`
+  troupe lock nightly -- ./backup.sh    run a command under a lock of the whole cluster`
 
 const ENDING = `'troupe COMMAND --help' shows the examples and options of a command.
 

@@ -71,7 +71,7 @@ interface KeyWrite extends KeyOfMap {
   readonly value: JsonValue
   /** The key expires this long after the commit. Default: as programs define the map. */
   readonly ttl?: Duration | 'never'
-  /** Whether a present key keeps its own end, or its lack of one. */
+  /** Whether a present key keeps its own expiry, or its lack of one. */
   readonly keepTtl?: boolean
 }
 

@@ -1,6 +1,7 @@
 /** The HTTP API and the command line read the same fields. */
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
 import { PeerServers } from '../../../../src/tool/server/service/peer-servers.ts'
 import { FakeTerminal } from '../cli/fake-terminal.ts'
@@ -120,4 +121,9 @@ test.each([
 ])('the command `%s` reads its duration, and refuses it', async (line, message) => {
   expect(await terminal.run(line)).toBe(2)
   expect(terminal.errors[0]).toContain(message)
+})
+
+test('a token without a namespace cannot delete the schedule of a namespace by its stored name', async () => {
+  await api.within('shop').schedule(defineQueue('jobs'), 's', { every: '1h' }, { value: 1 })
+  expect(await api.ask('POST /api/schedule/delete?queue=shop~jobs&id=s')).toMatchObject({ status: 400 })
 })

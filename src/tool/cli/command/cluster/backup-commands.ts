@@ -70,7 +70,7 @@ const restore: Command = {
     paused: { help: "start with paused queues, so that no message is handled before 'troupe queue resume'" },
     key: { value: 'FILE', help: 'the file of age-keygen that opens an encrypted backup' },
     'dry-run': { help: 'only check the file; no cluster is needed' },
-    cancel: { help: 'undo an interrupted restoration, except for registers and eventual maps; takes no FILE' },
+    cancel: { help: 'undo an interrupted restore, except for Paxos and eventual maps; takes no FILE' },
     ...CLIENT_FLAGS,
   },
   examples: [
@@ -85,10 +85,11 @@ its newest backup.`,
     `The cluster can have any number of nodes, and must have as many shards as that of the backup. Until all data is there,
 it answers no program, except for maps with another sharding than 'hash'. After an interruption, the same command
 continues.`,
-    `Fencing tokens, revisions and offsets continue above those of the old cluster. Limits of time, such as a ttl, continue
-where they were. Schedules do not fire for the time since the backup, except once where they have the option --missed.`,
-    `The runs of workflows go on from their state in the backup, so their later steps execute again. --paused holds their
-timers, but not their steps: for that, start no program that executes them.`,
+    `Fencing tokens, revisions and offsets continue above those of the old cluster. Each ttl or other time limit keeps
+the time that it had left. Schedules do not fire for the time since the backup, except once where they have the option
+--missed.`,
+    `The runs of workflows go on from their state in the backup, so their later steps execute again. --paused stops
+their timers, but not their steps. To stop these too, start no program that executes the workflows.`,
   ],
   awaitsFirst: 'the backup, which it reads: if that is small, check its disk, or its server and the network',
   run: (line, terminal) => {

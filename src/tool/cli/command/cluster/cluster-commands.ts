@@ -51,7 +51,7 @@ const members: Command = {
   parameters: [],
   flags: {
     agreed: {
-      help: 'print only what the nodes have agreed on, which is equal on all nodes with the same version of the list',
+      help: 'print only the agreed list of members, which is the same on all nodes that are up to date',
     },
     ...CLIENT_FLAGS,
   },
@@ -120,7 +120,7 @@ const replace: Command = {
 
 const activate: Command = {
   name: 'activate',
-  summary: 'let an upgraded cluster use its new version, which ends the way back',
+  summary: 'let an upgraded cluster use its new version, and rule out a rollback',
   parameters: [],
   flags: {
     without: { value: 'NODE', help: 'do not wait for this node, which is down' },
@@ -136,7 +136,7 @@ const activate: Command = {
 
 const transfer: Command = {
   name: 'transfer',
-  summary: 'let other nodes lead in the place of a node, or let a node lead a shard',
+  summary: 'move leadership away from a node, or give a shard a new leader',
   parameters: ['[NODE]'],
   flags: {
     to: { value: 'NODE', help: 'the next leader; default: the other nodes share the work' },

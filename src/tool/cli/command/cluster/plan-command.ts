@@ -34,11 +34,11 @@ export const PLAN_COMMAND: Command = {
       value: 'SIZE',
       help: `let each node send this much a second for moves, such as 20MB; at least ${LEAST_RATE}, or none for no limit`,
     },
-    concurrency: { value: 'COUNT', help: 'begin only so many moves at a time, or none for no limit' },
+    concurrency: { value: 'COUNT', help: 'run at most this many moves at a time, or none for no limit' },
     ...CLIENT_FLAGS,
   },
   examples: [
-    ['troupe plan', 'the moves under way, and the last ones with their certificates'],
+    ['troupe plan', 'the moves under way, and the last finished ones'],
     ['troupe plan --add n4', 'the cost of a further node'],
     ['troupe plan --add n4 --zones n4=eu-west-1c', 'the cost of a further node in this zone'],
     ['troupe plan --rate 20MB --concurrency 2', 'leaves more of the disks and the network to programs'],

@@ -25,7 +25,7 @@ const FLAGS = {
 
 const split: Command = {
   name: 'split',
-  summary: 'let a new shard take the keys of a map from one key on',
+  summary: 'move the keys of a map from KEY on to a new shard',
   parameters: ['KEY'],
   flags: FLAGS,
   examples: [['troupe split 2026-07 --map events', 'the keys from 2026-07 on get a shard of their own']],
@@ -39,7 +39,7 @@ the new shard.`,
 
 const merge: Command = {
   name: 'merge',
-  summary: 'give the keys of the shard that begins at a key to the shard before it',
+  summary: 'merge the shard that begins at KEY into the shard before it',
   parameters: ['KEY'],
   flags: FLAGS,
   examples: [['troupe merge 2026-07 --map events', "undoes 'troupe split 2026-07 --map events'"]],

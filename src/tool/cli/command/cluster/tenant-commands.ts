@@ -18,7 +18,7 @@ const place: Command = {
   },
   examples: [
     ['troupe place tenant-7 --on n5', 'n5 leads a shard that has all keys of tenant-7, and no others'],
-    ['troupe place tenant-7 --anywhere', 'n5 is like any other node for tenant-7'],
+    ['troupe place tenant-7 --anywhere', 'tenant-7 is no longer bound to n5'],
   ],
   notes: [
     "A tenant is the part before the first slash of the keys in maps with `sharding: 'directory'`.",

@@ -24,9 +24,9 @@ const list = commandOf(LIST_ACTORS, ON_CLUSTER, {
   ],
   notes: [
     `WAITING is the number of messages in the mailbox, and OLDEST the age of the oldest one. The messages of an isolated
-actor wait in its thread, and are not counted. Of more than 1,000 actors of a program, those with the longest mailboxes
+actor wait in its thread, and are not counted. If a program has more than 1,000 actors, those with the longest mailboxes
 are shown.`,
-    'Actors belong to programs that use the cluster, not to its nodes. A program is shown from its first actor on.',
+    'Actors belong to programs that use the cluster, not to its nodes. A program appears once it has started an actor.',
   ],
   run: async ({ perform }) => {
     const shown = await perform()

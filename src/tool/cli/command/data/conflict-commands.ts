@@ -27,7 +27,7 @@ const list: Command = {
     ['troupe conflicts online --json | wc -l', 'how many keys are in conflict'],
   ],
   notes: [
-    'A map that keeps the newest value shows the lost ones for a day.',
+    'A last-writer-wins map shows the values that lost a conflict for a day.',
     'In a `crdt` value, each line ends with the path of its register.',
   ],
   run: onCluster(async function* (client, line) {

@@ -46,10 +46,10 @@ const convert: Command = {
     ['troupe map convert events --cancel', 'go back to the old definition after an interruption'],
   ],
   notes: [
-    `From the start on, writes under the old definition fail with CONVERTED, and so do reads after the end. Calls under
-the new definition wait until all keys have moved. Keys keep their remaining time, and get new revisions.`,
+    `Once the conversion begins, writes under the old definition fail with CONVERTED. Once it ends, reads do too. Calls
+under the new definition wait until all keys have moved. Keys keep their remaining time, and get new revisions.`,
     'If both definitions have a key, the later write stays. The map troupe/replaced/NAME gets the other value.',
-    'After an interruption, run the same command again. Until then, both definitions stay barred.',
+    'After an interruption, run the same command again. Until then, neither definition accepts writes.',
     '--cancel deletes the copies, also in a full cluster. It is refused if the new definition had keys before.',
   ],
   run: (line, terminal) => {
@@ -65,7 +65,9 @@ const accept: Command = {
   parameters: ['NAME'],
   flags: CLIENT_FLAGS,
   examples: [['troupe map accept events', 'events and events@+range both have keys on purpose']],
-  notes: ['Counts for the maps of this name that have keys now. A further one causes the warning HIDDEN_KEYS again.'],
+  notes: [
+    'This covers the maps of this name that have keys now. Another such map causes the warning HIDDEN_KEYS again.',
+  ],
   run: onCluster(async (client, line) => {
     const name = line.parameter(0)
     checkName('the name of a map', name)

@@ -66,7 +66,7 @@ const locks: Command = {
     ['troupe locks scheduler --watch', 'each change of the leader'],
   ],
   notes: [
-    `The list includes semaphores and the offices of elections and singletons. VALUE is what the holder gave as its
+    `The list includes semaphores and the locks behind elections and singletons. VALUE is what the holder gave as its
 description.`,
   ],
   awaits: () => undefined,

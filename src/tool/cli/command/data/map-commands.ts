@@ -90,7 +90,7 @@ const remove = commandOf(DELETE_KEY, onMap('delete', mapOfKind), {
     ['troupe map delete users ann', 'whatever its value'],
     ['troupe map delete users ann --if-revision 1700000000000000', 'only if it has not changed since'],
   ],
-  notes: ['Deleting an absent key is no error. With --json, "existed" is false then.'],
+  notes: ['Deleting an absent key is not an error. With --json, "existed" is false then.'],
   run: async ({ perform, subject: map, input: { key } }) => {
     const { existed, revision, receipt } = await perform()
     const at = revision === 0n ? '' : ` at revision ${revision}`

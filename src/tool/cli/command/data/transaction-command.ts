@@ -11,7 +11,7 @@ import { json, row } from '../../terminal/text.ts'
 
 export const TRANSACTION_COMMAND: Command = {
   name: 'transaction',
-  summary: 'read and change any keys at one moment, and send messages',
+  summary: 'read and change keys and send messages, all atomically',
   parameters: ['JSON'],
   flags: { ...ENCODING_FLAG, ...CLIENT_FLAGS },
   examples: [

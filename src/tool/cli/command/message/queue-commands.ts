@@ -75,7 +75,7 @@ const stats: Command = {
   parameters: ['QUEUE'],
   flags: CLIENT_FLAGS,
   examples: [['troupe queue stats emails', 'counts and workers']],
-  notes: ['A worker that hangs has a last poll that is long ago.'],
+  notes: ['If the last poll of a worker is long ago, the worker may hang.'],
   run: ON_QUEUE.open(async (queue, line) => {
     const found = await queue.stats(callOptions(line))
     return { json: found, text: statsText(found) }

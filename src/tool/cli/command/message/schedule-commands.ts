@@ -136,7 +136,7 @@ const backfill = commandOf(BACKFILL_SCHEDULE, ON_CLUSTER, {
   parameters: ['QUEUE', 'ID'],
   examples: [['troupe schedule backfill reports nightly --from 2031-12-24', 'a message for each night since']],
   notes: [
-    `The range can have at most 1,000 times. One that got a message within the last hour gets no second one. ${ABSENT}`,
+    `The range can have at most 1,000 times. A time is skipped if its message was sent in the last hour. ${ABSENT}`,
   ],
   run: async ({ perform, input: { queue, id } }) => {
     const times = await perform()

@@ -12,7 +12,7 @@ import {
 import { isIP } from 'node:net'
 import { bits, type Der, der, identifier, integer, octets, sequence, set, text, time } from './der.ts'
 
-/** A certificate and its private key, both in the format PEM. */
+/** A certificate and its private key, both in PEM format. */
 export interface Issued {
   readonly certificate: string
   readonly key: string

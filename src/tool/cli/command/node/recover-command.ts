@@ -46,7 +46,7 @@ export const RECOVER_COMMAND: Command = {
   notes: [
     `Use this only if the nodes will never return: otherwise start them. Start all nodes that are left. Shards that have a
 majority keep serving. If the command is interrupted, run it again.`,
-    'Keep the output: it lists the keys of the transactions that may be left in part.',
+    'Keep the output: it lists the keys of the transactions that may be only partly applied.',
     `With DIRECTORY, one stopped node becomes a new cluster with only the data that it has. In both cases, the lost nodes
 can join again with empty data directories.`,
   ],

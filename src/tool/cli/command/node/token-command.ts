@@ -15,7 +15,7 @@ export const TOKEN_COMMAND: Command = {
     grant: { value: 'GRANT', help: 'a right of the token; may be repeated; default admin, which is everything' },
     namespace: { value: 'NAME', help: 'the only namespace that the token reaches; default: data without a namespace' },
     for: { value: 'DURATION', help: 'how long the token is valid, such as 12h or 90d; default for ever' },
-    name: { value: 'NAME', help: 'whom the list of actions names for requests with this token; default owner' },
+    name: { value: 'NAME', help: 'the name under which the audit lists the actions of this token; default owner' },
     json: { help: 'print JSON' },
     ...HELP_FLAG,
   },
@@ -31,7 +31,7 @@ export const TOKEN_COMMAND: Command = {
 KIND is cluster, map, queue, topic, lock, rate, workflow or entity. NAME may end with *.`,
     `Every node accepts the token, even after a restart and without a quorum. It is signed with a key that follows from
 TROUPE_SECRET: set the same one as on the nodes. Without a secret, the key is in the file .troupe-http-key of your home
-directory. To revoke tokens before they end, change the secret on all nodes, or delete the file and restart them.`,
+directory. To revoke tokens before they expire, change the secret on all nodes, or delete the file and restart them.`,
   ],
   run: (line, terminal) => {
     const grants = line.texts('grant')

@@ -37,8 +37,8 @@ export const DOCTOR_COMMAND: Command = {
   ],
   notes: [
     `Finds lost nodes and majorities, partitions, full or slow disks, wrong clocks, blocked event loops, different
-versions, keys with too many calls, full queues, queues without workers, locks that somebody keeps, dead letters that
-are sent back in vain, definitions of maps that hide keys, paused and stuck runs, and workflows that no program
+versions, keys with too many calls, full queues, queues without workers, locks that are held for long, dead letters that
+fail again after a redrive, definitions of maps that hide keys, paused and stuck runs, and workflows that no program
 executes. It shows the age of the last automatic backup, and why backups fail. Each problem comes with a remedy.`,
     'The exit code is 1 if something is wrong.',
   ],

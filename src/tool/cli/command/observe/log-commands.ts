@@ -16,7 +16,7 @@ const log = commandOf(READ_LOG, ON_CLUSTER, {
   parameters: [],
   flags: {
     follow: { short: 'f', help: 'go on with later events, until Ctrl-C' },
-    limit: { value: 'N', help: 'the newest that many events of each node; default 200' },
+    limit: { value: 'N', help: 'the newest N events of each node; default 200' },
   },
   examples: [
     ['troupe log', 'oldest first'],

@@ -38,9 +38,8 @@ export const TOP_COMMAND: Command = {
   ],
   notes: [
     `The busiest shards and keys and the fullest queues come first. A shard ranks by the higher of its two rates.
-CALLS/S counts linearizable gets, sets, deletes and sent messages, in a sample of 0.1 s.
-ENTRIES/S counts log entries: one has all writes of a moment.
-GROWTH/S is by how much a queue becomes longer.`,
+CALLS/S counts linearizable gets, sets, deletes and sent messages, in a sample of 0.1 s. ENTRIES/S counts log entries:
+each holds a batch of writes. GROWTH/S is how fast a queue grows.`,
   ],
   run: onCluster((client, line, terminal) =>
     showPages(line, terminal, { look: () => look(client), page, isAnswered: ({ status }) => status !== undefined }),

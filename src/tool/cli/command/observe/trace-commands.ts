@@ -12,7 +12,7 @@ import { loadLayout } from '../../terminal/layout.ts'
 import { elapsed, visible } from '../../terminal/text.ts'
 import { waterfall } from './waterfall.ts'
 
-const KEEPS = `Nodes with the option http keep the traces of the last minutes; those of 'troupe dev' have it.`
+const KEEPS = `Nodes with the option http keep the traces of the last minutes; 'troupe dev' sets this option.`
 
 const ON_TRACES: Target<TraceReader> = {
   open: (use) => (line, terminal) => {

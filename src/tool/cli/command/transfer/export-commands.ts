@@ -44,7 +44,7 @@ export const VALUES_NOTE = `Values that JSON lacks have the forms of the HTTP AP
 const MERGED_NOTE = `If a key of an eventually consistent map has values in conflict, "value" is the newest, and "others" lists the rest.
 Values made by \`crdt\` cannot be exported: 'troupe backup' saves them.`
 const EXPIRY_NOTE = `A key that expires has "expiresAt", the time of its expiry by the clock of this machine. 'troupe import' keeps this expiry.`
-const MOMENT_NOTE = `An export is no backup: changes that are made meanwhile can be missing. Only 'troupe backup' saves the runs of
+const MOMENT_NOTE = `An export is not a backup: changes that are made meanwhile can be missing. Only 'troupe backup' saves the runs of
 workflows.`
 const CSV_NOTE = `CSV has a column for each member of the values, such as value.age, and does not keep their types. A text that a
 spreadsheet would take for a formula gets an apostrophe before it, which 'troupe import' removes.`
@@ -94,9 +94,9 @@ const exportQueue: Command = {
     ['troupe export queue emails --dead', 'the dead letters'],
   ],
   notes: [
-    `A line has the members "value", "key", "headers", "priority" and, for a delayed message, "at". The headers keep its own
-maxAttempts and retry. Failed attempts, the ttl and the deduplication id are not exported, nor can messages above 1 MiB
-and flows be.`,
+    `A line has the members "value", "key", "headers", "priority" and, for a delayed message, "at". The headers keep its
+own maxAttempts and retry. Failed attempts, the ttl and the deduplication id are not exported. Flows and messages above
+1 MiB cannot be exported.`,
     `Run 'troupe queue pause' before, so that workers do not change the queue meanwhile.`,
     VALUES_NOTE,
     CSV_NOTE,

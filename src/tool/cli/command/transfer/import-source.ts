@@ -14,12 +14,12 @@ import { type RecordLine, readRecord } from './format/record-line.ts'
 export const SOURCE_FLAGS: Flags = {
   key: { value: 'NAME', help: 'the member or column that has the key of a plain object' },
   plain: { help: 'each object or row is a value as a whole, even if it has a member "value"' },
-  format: { value: 'FORMAT', help: 'json, jsonl (a value in each line) or csv; default: as the input looks' },
+  format: { value: 'FORMAT', help: 'json, jsonl (a value in each line) or csv; default: detected from the input' },
   typed: { value: 'NAME,…', help: 'CSV: these columns have numbers, true, false or other JSON; all others have texts' },
   separator: { value: 'CHARACTER', help: "CSV: default: the one of , ; | and 'tab' that fits" },
   'header-line': { value: 'N', help: 'CSV: the line with the names of the columns; default: the first below a title' },
   columns: { value: 'NAME,…', help: 'CSV: the names for a file without a header; with --header-line, they replace it' },
-  decimal: { value: 'MARK', help: 'CSV: point or comma, for --typed; default: as the numbers of each column show' },
+  decimal: { value: 'MARK', help: 'CSV: point or comma, for --typed; default: detected for each column' },
   ...ENCODING_FLAG,
 }
 

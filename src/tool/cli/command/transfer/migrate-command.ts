@@ -27,7 +27,7 @@ export const MIGRATE_COMMAND: Command = {
   parameters: ['FROM', '[TO]'],
   flags: {
     check: { help: 'only list what would move, and what the target cannot keep' },
-    prepare: { help: 'copy the data and bar the target, but do not switch yet' },
+    prepare: { help: 'copy the data and block calls to the target, but do not switch yet' },
     queues: { value: 'NAME,…', help: "move only these queues, to a broker; '*' for all" },
     topics: { value: 'NAME,…', help: "move only these topics, to a broker; '*' for all" },
     'accept-losses': { help: 'go on although the target cannot keep some data' },

@@ -55,7 +55,8 @@ const runs = commandOf(LIST_RUNS, ON_CLUSTER, {
     ['troupe workflow runs order --json | jq -r .id', 'the ids of all its runs'],
   ],
   notes: [
-    'The list is no snapshot: it may lack or repeat a run whose state changes meanwhile. Give the rarest label first.',
+    `The list is not a snapshot: it may lack or repeat a run whose state changes meanwhile. It is fastest if the first
+--label is the rarest.`,
   ],
   run: async function* ({ perform, subject: client, line }) {
     const limit = line.count('limit', 1) ?? (line.has('json') ? Number.POSITIVE_INFINITY : SHOWN_RUNS)

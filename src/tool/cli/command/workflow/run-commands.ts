@@ -60,9 +60,9 @@ const showRun: Command = {
     ['troupe workflow show order order-7 --json | jq .state', 'for programs'],
   ],
   notes: [
-    `The event retry is a failed attempt that another one follows. With recovered, another program has taken the run over.
-#2 is the second use of a name. An attempt appears when it has ended. The event answer ends an update, and fork follows
-the events that a fork has copied.`,
+    `The event 'retry' is a failed attempt that is tried again. 'recovered' means that another program has taken the run
+over. #2 marks the second step with the same name. An attempt appears when it has ended. The event 'answer' ends an
+update, and 'fork' follows the events that a fork has copied.`,
   ],
   run: ON_RUN.open(async (named) => {
     const { run, line } = named
@@ -94,7 +94,7 @@ const start = commandOf(START_RUN, ON_WORKFLOW, {
   ],
   notes: [
     `A second start with the same id and input starts nothing, so give --id if you may repeat the command. With another
-input it fails with CONFLICT. The INPUT - reads standard input.`,
+input it fails with CONFLICT. If INPUT is -, it is read from standard input.`,
     CHECKED_NOTE,
   ],
   awaits: () => "the end of the run: 'troupe workflow show' says what the run waits for",
@@ -150,7 +150,7 @@ const stream = commandOf(STREAM_RUN, ON_RUN, {
   parameters: RUN,
   isUntimed: true,
   examples: [['troupe workflow stream chat chat-7', 'the offset, step, type and value of each entry']],
-  notes: ['The type repeat says that the step begins again: discard its earlier values.'],
+  notes: ['An entry of the type "repeat" means that the step begins again: discard its earlier values.'],
   awaits: () => 'a step that writes a value',
   run: async function* ({ perform }) {
     for await (const entry of perform()) {
@@ -211,8 +211,8 @@ const fork = commandOf(FORK_RUN, ON_RUN, {
   names: { from: 'STEP', newId: 'id' },
   examples: [['troupe workflow fork order order-7 charge --id order-7b', 'execute charge and all later steps again']],
   notes: [
-    `Prints the id of the new run. The first run stays as it is. The new one takes the earlier steps for done, so fork a
-failed saga from its first undone step: a later one is refused.`,
+    `Prints the id of the new run. The first run stays as it is. The new run treats the earlier steps as done. So if a
+failed run has undone steps, STEP must not come after the first of them.`,
   ],
   run: async ({ perform, subject: named }) => {
     const { id } = await perform()
