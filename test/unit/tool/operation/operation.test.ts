@@ -81,14 +81,17 @@ test('a server forwards the durations of a settlement as numbers, which older se
   askNode.mockRestore()
 })
 
-test('`troupe topic publish` keeps the rules that its topic got while the command waited for its input', async () => {
-  terminal.input = async function* () {
-    await terminal.troupe.topic(defineTopic('orders', { retention: '30d' })).publish('first')
-    yield Buffer.from('second')
-  }
-  expect(await terminal.run('topic publish orders -')).toBe(0)
-  expect(await terminal.troupe.cluster.topics()).toMatchObject([{ rules: { keepMs: 30 * 86_400_000 } }])
-})
+test.each(['topic publish orders -', 'import topic orders'])(
+  '`%s` keeps rules that change while it waits',
+  async (line) => {
+    terminal.input = async function* () {
+      await terminal.troupe.topic(defineTopic('orders', { retention: '30d' })).publish('first')
+      yield Buffer.from('{"value":2}')
+    }
+    expect(await terminal.run(line)).toBe(0)
+    expect(await terminal.troupe.cluster.topics()).toMatchObject([{ rules: { keepMs: 30 * 86_400_000 } }])
+  },
+)
 
 test.each(['runs', 'watch'])('`troupe workflow %s` refuses a wrong limit before it connects', async (name) => {
   expect([await terminal.run(`workflow ${name} --limit 0`), terminal.connectedTo]).toEqual([2, []])

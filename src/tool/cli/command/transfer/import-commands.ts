@@ -107,8 +107,14 @@ new one has 8 partitions and keeps records for 7 days.`,
   ],
   run: (line, terminal) =>
     importLines(line, terminal, ['value', 'key', 'headers'], async (client) => {
-      const topic = client.topic(await topicNamed(client, line.parameter(0), callOptions(line)))
-      return ({ value, options }) => topic.publish(value, { ...callOptions(line), ...options })
+      const open = async () => client.topic(await topicNamed(client, line.parameter(0), callOptions(line)))
+      // Refuse a wrong name now. Read the rules again for the first record: older rules could undo a change.
+      await open()
+      let topic: ReturnType<typeof open> | undefined
+      return async ({ value, options }) => {
+        topic ??= open()
+        return (await topic).publish(value, { ...callOptions(line), ...options })
+      }
     }),
 }
 
