@@ -217,12 +217,12 @@ interface QueryBody {
   readonly input?: JsonValue
 }
 
-export interface UpdateBody extends QueryBody {
+interface UpdateBody extends QueryBody {
   /** A repeat with this name and this deduplication id changes nothing, and gets the first answer. */
   readonly deduplicate?: string
 }
 
-export interface SignalBody {
+interface SignalBody {
   readonly name: string
   /** Default: undefined. */
   readonly value?: JsonValue
