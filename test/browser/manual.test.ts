@@ -30,7 +30,7 @@ const QUESTIONS = [
   ['How do I replace a dead node?', 'operate/members'],
   ['Prometheus metrics', 'operate/observability'],
   ['Can I use Postgres?', 'engines/postgres'],
-]
+] as const
 
 const PHONE = { viewport: { width: 375, height: 700 } }
 const GUIDES = filesBelow('docs/guide')
@@ -66,13 +66,7 @@ describe.skipIf(browserPath === undefined)('the site of the manual', () => {
     const faults: string[] = []
     page.setDefaultTimeout(120_000)
     page.on('pageerror', ({ message }) => faults.push(message))
-    await page.route(
-      ({ href }) => !href.startsWith(address),
-      (route) => {
-        faults.push(route.request().url())
-        return route.abort()
-      },
-    )
+    page.on('request', (request) => request.url().startsWith(address) || faults.push(request.url()))
     onTestFinished(async () => {
       await page.close()
       expect(faults).toEqual([])
@@ -104,14 +98,19 @@ describe.skipIf(browserPath === undefined)('the site of the manual', () => {
     expect(documents.filter((document) => !found.has(address + pathOf(document)))).toEqual([])
   })
 
-  test.each(QUESTIONS)('the search for "%s" has %s among its first three results', async (question, guide) => {
+  test('the search has the right guide among its first three results for each question', async () => {
     const page = await visit('guide/')
     await page.getByRole('button', { name: 'Search' }).click()
-    await page.locator('#localsearch-input').fill(question)
-    const results = page.locator('a.result')
-    await results.first().waitFor()
-    const links = await Promise.all((await results.all()).slice(0, 3).map((result) => result.getAttribute('href')))
-    expect(links.map((link) => link?.split('#')[0])).toContain(`/manual/guide/${guide}.html`)
+    const [input, results] = [page.locator('#localsearch-input'), page.locator('a.result')]
+    for (const [question, guide] of QUESTIONS) {
+      await input.fill(question)
+      await results.first().waitFor()
+      const links = await Promise.all((await results.all()).slice(0, 3).map((result) => result.getAttribute('href')))
+      expect.soft(links.map((link) => link?.split('#')[0])).toContain(`/manual/guide/${guide}.html`)
+      await page.locator('a.result .excerpt').first().waitFor()
+      await input.clear()
+      await results.first().waitFor({ state: 'detached' })
+    }
   })
 
   test('the search for an error code leads to its row in the reference', async () => {
@@ -155,7 +154,7 @@ describe.skipIf(browserPath === undefined)('the site of the manual', () => {
     const textAt = async (path: string) => (await fetch(address + path)).text()
     const paths = Array.from((await textAt('llms.txt')).matchAll(/\]\((.+?)\)/g), ([, path = '']) => path)
     expect(paths).toEqual(expect.arrayContaining(GUIDES.map((guide) => guide.replace('docs/', ''))))
-    for (const path of paths.filter((each) => each.endsWith('.md'))) expect(await textAt(path)).toMatch(/^# /m)
+    for (const path of paths) expect(await textAt(path)).toMatch(/^# /m)
   })
 
   // `npm run check` cannot do this without the site's packages.

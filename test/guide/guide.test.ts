@@ -198,7 +198,6 @@ const FOREIGN = [
   'crash',
   'cat',
   'api()',
-  'api',
 ]
 
 /** The words of a shell command, up to a comment or a redirection. */
@@ -211,6 +210,18 @@ function words(line: string): readonly string[] {
 
 const SCRIPTS = Object.keys(JSON.parse(textOf('package.json')).scripts)
 
+const { paths: ROUTES } = JSON.parse(textOf('docs/reference/openapi.json'))
+
+/** Throws if these arguments of curl name a route or a parameter that does not exist. */
+function checkRequest(curl: readonly string[]): void {
+  const { pathname, searchParams } = new URL(`http://${curl.find((word) => word.startsWith('localhost'))}`)
+  const method = curl.includes('-X') ? curl[curl.indexOf('-X') + 1] : curl.includes('-d') ? 'POST' : 'GET'
+  const route = ROUTES[pathname]?.[String(method).toLowerCase()]
+  if (route === undefined) throw new Error(`there is no route ${method} ${pathname}`)
+  const known = (route.parameters ?? []).map(({ name }: { name: string }) => name)
+  expect(known).toEqual(expect.arrayContaining([...searchParams.keys()]))
+}
+
 /** Throws if the line has a command, an option or a variable that does not exist. */
 function check(line: string): void {
   const all = words(line)
@@ -221,6 +232,10 @@ function check(line: string): void {
   if (command === 'troupe' || (command === 'npx' && rest[0] === 'troupe')) {
     const found = findCommand(COMMANDS, command === 'npx' ? rest.slice(1) : rest)
     parseCommandLine(found.command, found.rest)
+    return
+  }
+  if (command === 'api') {
+    checkRequest(rest)
     return
   }
   const script = rest[0] === 'run' ? rest[1] : rest[0]
