@@ -17,13 +17,15 @@ describe.skipIf(Postgres.programs() === undefined)('the upgrade of tables in Pos
     await server.run(`CREATE ROLE keeper; CREATE ROLE app;
       ALTER DEFAULT PRIVILEGES FOR ROLE keeper, test REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC`)
   })
-  beforeEach(async () => {
+  beforeEach(() => install(3))
+  afterAll(() => server?.end())
+
+  async function install(version: number): Promise<void> {
     schema = `test_${tests++}`
-    const tables = `${RELEASED.slice(0, 3).join('')}; TRUNCATE @.about; INSERT INTO @.about VALUES (3, 1, 'troupe')`
+    const tables = `${RELEASED.slice(0, version).join('')}; TRUNCATE @.about; INSERT INTO @.about VALUES (${version}, 1, 'troupe')`
     await server.runFile(`BEGIN; CREATE SCHEMA ${schema} AUTHORIZATION keeper; SET ROLE keeper; ${inSchema(schema, tables)};
       ${postgresSetup({ user: 'app', schema }).split('END $setup$;')[1]} COMMIT`)
-  })
-  afterAll(() => server?.end())
+  }
 
   async function session(): Promise<(text: string) => Promise<unknown[]>> {
     const client = await new Client(server.address).connect()
@@ -37,15 +39,19 @@ describe.skipIf(Postgres.programs() === undefined)('the upgrade of tables in Pos
     await driver.connect?.({ timeout: 120_000, maintains: false })
   }
 
-  test('each table and function has the old owner and rights, and each logged table has a replica identity', async () => {
-    await upgrade()
-    const wrong = `SELECT relname FROM pg_class WHERE relnamespace = '${schema}'::regnamespace AND relkind IN ('r', 'S') AND (
+  test.each([1, 2, 3])(
+    'after version %i, all objects have the old owner and rights, and logged tables a replica identity',
+    async (version) => {
+      await install(version)
+      await upgrade()
+      const wrong = `SELECT relname FROM pg_class WHERE relnamespace = '${schema}'::regnamespace AND relkind IN ('r', 'S') AND (
         relowner <> 'keeper'::regrole OR NOT has_table_privilege('app', oid, 'UPDATE') OR has_table_privilege('public', oid, 'SELECT')
         OR relkind = 'r' AND relpersistence = 'p' AND relreplident <> 'f' AND pg_get_replica_identity_index(oid) IS NULL)
       UNION SELECT proname FROM pg_proc WHERE pronamespace = '${schema}'::regnamespace AND (proowner <> 'keeper'::regrole
         OR NOT has_function_privilege('app', oid, 'EXECUTE') OR has_function_privilege('public', oid, 'EXECUTE'))`
-    expect(await server.run(wrong)).toBe('')
-  })
+      expect(await server.run(wrong)).toBe('')
+    },
+  )
 
   /** The definitions of all functions, columns, indexes, constraints and triggers, without the name of their schema. */
   async function catalogueOf(name: string): Promise<string> {

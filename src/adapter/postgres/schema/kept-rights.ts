@@ -1,6 +1,4 @@
-/** Contains the SQL that keeps the programs of other users running through the upgrade to version 4 of the tables. */
-
-import { namesIn } from './neighbours.ts'
+/** Contains the SQL that keeps the programs of other users running through an upgrade of the tables. */
 
 const SCHEMA = `(SELECT relnamespace FROM pg_class WHERE oid = '@.about'::regclass)`
 
@@ -19,17 +17,11 @@ export const OLD_OBJECTS: string = `
 SELECT set_config('troupe.old_objects', array_agg(oid)::text, true) FROM ${OBJECTS} objects;
 `
 
-/**
- * Older drivers and backups reach the new objects, so each gets the owner and the rights of old ones of its kind. A
- * function that `change` replaces counts as old, even if this database has skipped its earlier definition.
- */
-export function keptRightsOf(change: string): string {
-  return `
+/** Older drivers and backups reach the new objects, so each gets the owner and the rights of old ones of its kind. */
+export const KEPT_RIGHTS: string = `
 DO $$
 DECLARE
-  olds oid[] := current_setting('troupe.old_objects')::oid[] || ARRAY(
-    SELECT oid FROM pg_proc WHERE pronamespace = ${SCHEMA} AND proname = ANY (${namesIn(change, 'REPLACE FUNCTION')})
-  );
+  olds oid[] := current_setting('troupe.old_objects');
   keeper regrole := (SELECT relowner FROM pg_class WHERE oid = '@.about'::regclass);
   each record;
 BEGIN
@@ -48,4 +40,3 @@ BEGIN
   END LOOP;
 END $$;
 `
-}

@@ -1,7 +1,7 @@
 /** Contains the SQL that makes the tables and functions independent of publications and of a session's settings. */
 
 /** Returns the names that some SQL gives to tables or functions, as an array of SQL. The schema may have others too. */
-export function namesIn(sql: string, kind: 'TABLE' | 'FUNCTION' | 'REPLACE FUNCTION'): string {
+export function namesIn(sql: string, kind: 'TABLE' | 'FUNCTION'): string {
   const found = sql.matchAll(new RegExp(`(?:${kind} @\\.|RENAME TO )(\\w+)`, 'g'))
   return `'{${[...new Set(Array.from(found, ([, name]) => name))].join()}}'::name[]`
 }

@@ -14,7 +14,6 @@ import { FLOW_OUTCOMES } from '../schema/flow-outcomes.ts'
 import { FLOW_TABLES } from '../schema/flow-tables.ts'
 import { GUARD_TABLES } from '../schema/guard-tables.ts'
 import { JOINT_SENDING } from '../schema/joint-sending.ts'
-import { keptRightsOf, OLD_OBJECTS } from '../schema/kept-rights.ts'
 import { KEY_FUNCTIONS } from '../schema/key-functions.ts'
 import { LOAD_OPERATIONS } from '../schema/load-operations.ts'
 import { LOCK_TABLES } from '../schema/lock-tables.ts'
@@ -124,9 +123,7 @@ const CHANGES: readonly string[] = [
 
 /** The SQL of each version. Version 4 begins and ends with steps that concern all tables and functions. */
 export const VERSIONS: readonly string[] = CHANGES.map((change, at) =>
-  at === 3
-    ? OLD_OBJECTS + OLD_IDENTITIES + change + keptRightsOf(change) + lastStepOf(CHANGES.slice(0, 4).join(''))
-    : change,
+  at === 3 ? OLD_IDENTITIES + change + lastStepOf(CHANGES.slice(0, 4).join('')) : change,
 )
 
 /** The oldest tables whose data this driver can list and count, as `troupe migrate --check` does. */

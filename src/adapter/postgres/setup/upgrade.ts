@@ -3,6 +3,7 @@
 import type { Millis } from '../../../base/time.ts'
 import { inSchema } from '../connection/database.ts'
 import { PINNED } from '../connection/session.ts'
+import { KEPT_RIGHTS, OLD_OBJECTS } from '../schema/kept-rights.ts'
 
 /** How long an attempt waits for its first table, and for each further one. Other statements queue behind it. */
 const FIRST_MS: Millis = 100
@@ -60,7 +61,12 @@ interface Upgrade {
  * settings, because it may be part of the transaction of a migration tool.
  */
 export function upgradeOf(versions: readonly string[], { schema, codec, timeoutMs }: Upgrade): string {
-  const changes = versions.map((change, at) => `IF present <= ${at} THEN EXECUTE $change$${change}$change$; END IF;`)
+  const isUpgrade = `present > 0 AND present < ${versions.length}`
+  const changes = [
+    runIf(isUpgrade, OLD_OBJECTS),
+    ...versions.map((change, at) => runIf(`present <= ${at}`, change)),
+    runIf(isUpgrade, KEPT_RIGHTS),
+  ]
   const locked = versions.map((change, at) => {
     const tables = new Set(Array.from(change.matchAll(LOCKING), ([, table, indexed]) => table ?? indexed))
     return `present <= ${at} AND relname = ANY ('{${[...tables].join()}}')`
@@ -94,4 +100,8 @@ PERFORM set_config(key, value, true) FROM json_each_text(earlier) WHERE value IS
 END $setup$;
 `
   return inSchema(schema, text)
+}
+
+function runIf(condition: string, sql: string): string {
+  return `IF ${condition} THEN EXECUTE $change$${sql}$change$; END IF;`
 }
