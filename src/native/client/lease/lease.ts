@@ -10,6 +10,7 @@ import { JoinedSignal } from '../../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import { endableStream } from '../../../call/endable-iterator.ts'
 import { pause } from '../../../call/pause.ts'
+import { isOutage } from '../../../call/retry.ts'
 import { standing } from '../../../call/standing.ts'
 import type {
   AcquireOptions,
@@ -58,8 +59,6 @@ const LEAST_TTL_MS: Millis = 1000
 const RETRY_DELAY_MS: Millis = 200
 /** The errors after which a waiting client may have lost its place in the lock's queue. */
 const PLACE_LOST = ['LEASE_LOST', 'FENCED', 'OUTCOME_UNKNOWN'] as const
-/** Errors after which a waiting client joins the lock's queue again. */
-const TRANSIENT = [...PLACE_LOST, 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIMEOUT'] as const
 
 export class NativeLeases implements LeaseFacet {
   readonly #router: Router
@@ -100,7 +99,7 @@ export class NativeLeases implements LeaseFacet {
         options.signal?.throwIfAborted()
         const isLate = clock.now() + RETRY_DELAY_MS >= deadline
         if (isLate && isTroupeError(error, ...PLACE_LOST)) throw timeoutOf(name)
-        if (isLate || !isTroupeError(error, ...TRANSIENT)) throw error
+        if (isLate || !(isOutage(error) || isTroupeError(error, ...PLACE_LOST))) throw error
         await pause(this.#router, RETRY_DELAY_MS)
       }
     }

@@ -1,7 +1,6 @@
 /** The rules of queues: this driver sends them to the cluster, or reads them from it. */
 
 import { required } from '../../../base/assert.ts'
-import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, NamedQueue, QueueRules } from '../../../contract/contract.ts'
 import { placeFrom } from '../../../contract/convention/spread.ts'
@@ -17,7 +16,7 @@ import {
 import { ASK, commandVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
-import { ATTEMPT_MS, RuleBook, type RuleKind, TRANSIENT, waitFor } from '../route/rule-book.ts'
+import { ATTEMPT_MS, isUnanswered, RuleBook, type RuleKind, waitFor } from '../route/rule-book.ts'
 
 /** A queue whose rules all shards have. */
 export interface RuledQueue extends NamedQueue {
@@ -215,7 +214,7 @@ export class QueueRuleBook {
         const answer = await this.#router.submit(new Operation(ASK, { shard, value }), { timeout: ATTEMPT_MS })
         learnt.queue = { name, rules: decodeSettingsAnswer(answer) }
       } catch (error) {
-        if (learnt.waiting === 0 || !isTroupeError(error, ...TRANSIENT)) throw error
+        if (learnt.waiting === 0 || !isUnanswered(error)) throw error
         learnt.failure = error
       }
     }

@@ -5,6 +5,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
+import { isOutage, LONG_PAUSES, retry } from '../../../call/retry.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { placeFrom } from '../../../contract/convention/spread.ts'
 import { replacedRules } from '../../../contract/errors.ts'
@@ -50,7 +51,6 @@ export const ATTEMPT_MS: Millis = 3000
 /** How often a call that waits for a shard looks whether that is down. */
 const LOOK_MS: Millis = 250
 const ATTEMPT: CallOptions = { timeout: ATTEMPT_MS }
-export const TRANSIENT = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE'] as const
 
 /** The differences between the rules of queues and those of topics. */
 export interface RuleKind {
@@ -184,8 +184,13 @@ export class RuleBook {
     const groups = await this.#router.whenReady(ENDLESS)
     const isFixed = await this.#check(groups, entry)
     const home = this.#kind.home?.(name)
-    const tell = async (shard: number): Promise<number> =>
-      (await this.#unlessDown(shard, this.#tell(shard, entry, verb))) ?? 0
+    const tell = async (shard: number): Promise<number> => {
+      const attempt = (): Promise<number> => this.#tell(shard, entry, verb)
+      const told = attempt()
+      const bits = await this.#unlessDown(shard, told)
+      if (bits === undefined) told.catch(() => this.#insist(name, entry, attempt))
+      return bits ?? 0
+    }
     const atHome = home === undefined ? 0 : await (isFixed ? tell(home) : this.#tell(home, entry, verb))
     const others = [...groups.keys()].filter((shard) => shard !== home)
     const answers = await Promise.all(others.map(tell))
@@ -193,6 +198,12 @@ export class RuleBook {
     if (replaced === undefined || verb !== this.#kind.configure) return
     if (await this.#compares(placeFrom(home ?? 0, groups.length, this.#router.avoids), entry))
       this.#warn(name, entry.rules, replaced)
+  }
+
+  /** Repeats a refused request for which no call waits any more, until other rules replace these. */
+  #insist(name: string, { signature }: Known, attempt: () => Promise<number>): void {
+    const again = async (): Promise<number> => (this.#known.get(name)?.signature === signature ? attempt() : 0)
+    retry(this.#router, { ...LONG_PAUSES, isTransient: isOutage }, undefined, again).catch(() => undefined)
   }
 
   /** Stops waiting for a shard that is down while others work. Its request goes on, so it gets the rules when it returns. */
@@ -250,13 +261,18 @@ export class RuleBook {
   }
 }
 
+/** Whether a request may be repeated without a pause. `OVERLOADED` comes at once, and tells the caller to slow down. */
+export function isUnanswered(error: unknown): boolean {
+  return isOutage(error) && !isTroupeError(error, 'OVERLOADED')
+}
+
 /** Repeats a request until it is answered, and notes the last failure for the calls that wait. */
 async function persist<Answer>(entry: Known, attempt: () => Promise<Answer>): Promise<Answer> {
   for (;;) {
     try {
       return await attempt()
     } catch (error) {
-      if (!isTroupeError(error, ...TRANSIENT)) throw error
+      if (!isUnanswered(error)) throw error
       entry.failure = error
     }
   }

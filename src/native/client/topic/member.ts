@@ -30,7 +30,7 @@ import { ENDLESS } from '../route/router.ts'
 import { feedOf } from '../stream/feed.ts'
 import { watch } from '../stream/watch.ts'
 import { type BatchHandler, FIRST, PartitionBatch, PartitionReader, type StartOffset } from './partition.ts'
-import { RETRY_DELAY_MS, type SubscriptionParts, TRANSIENT } from './subscription.ts'
+import { mayResume, RETRY_DELAY_MS, type SubscriptionParts } from './subscription.ts'
 
 const JOIN = commandVerb(TOPIC_COMMAND.join)
 const YIELD = commandVerb(TOPIC_COMMAND.yield)
@@ -193,7 +193,7 @@ export class NativeGroupMember implements FeedSource<RecordBatch>, BatchHandler 
         await this.#parts.prepare()
         await this.#follow()
       } catch (error) {
-        if (!this.#over.signal.aborted && !isTroupeError(error, ...TRANSIENT)) throw error
+        if (!this.#over.signal.aborted && !mayResume(error)) throw error
       }
       this.#loseAll()
       // Leave the group, or the old membership would keep its partitions until its lease has run out.
@@ -346,7 +346,7 @@ export class NativeGroupMember implements FeedSource<RecordBatch>, BatchHandler 
         await this.#parts.router.ask(verb, lease.shard, { timeout: GRACE_MS }, encode)
         return
       } catch (error) {
-        if (!isTroupeError(error, ...TRANSIENT)) throw error
+        if (!mayResume(error)) throw error
       }
       await pause(this.#parts.router, RETRY_DELAY_MS)
     }

@@ -5,6 +5,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Feed, FeedSource } from '../../../call/feed.ts'
 import { pause } from '../../../call/pause.ts'
+import { isOutage } from '../../../call/retry.ts'
 import { standing } from '../../../call/standing.ts'
 import type { NamedTopic, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import { decodeTopicSettings, TOPIC_MAP } from '../../format/command/topic.ts'
@@ -24,17 +25,11 @@ import {
 export const RETRY_DELAY_MS: Millis = 200
 /** How often a subscription by a pattern checks for topics that the cluster has dropped. */
 const LOOK_MS = 3_600_000
-/** Errors after which the subscription tries again, and a member joins again. */
-export const TRANSIENT = [
-  'LEASE_LOST',
-  'FENCED',
-  'COMPACTED',
-  'TIMEOUT',
-  'OUTCOME_UNKNOWN',
-  'NO_QUORUM',
-  'OVERLOADED',
-  'UNREACHABLE',
-] as const
+
+/** Whether the subscription tries again after this error, and a member joins again. */
+export function mayResume(error: unknown): boolean {
+  return isOutage(error) || isTroupeError(error, 'LEASE_LOST', 'FENCED', 'COMPACTED')
+}
 
 export interface SubscriptionParts {
   readonly router: Router
@@ -134,7 +129,7 @@ export class GrouplessSubscription implements FeedSource<RecordBatch>, BatchHand
         return
       } catch (error) {
         if (this.#over.signal.aborted) return
-        if (!isTroupeError(error, ...TRANSIENT)) throw error
+        if (!mayResume(error)) throw error
       }
       await pause(router, RETRY_DELAY_MS)
     }

@@ -159,3 +159,50 @@ test('if another process has deleted a queue, the next message creates it again 
   await world.time.advance(100)
   expect(attemptsIn(world)).toEqual([3, 3, 3, 3])
 })
+
+describe('a shard that is overloaded', () => {
+  /** Changes the limit of attempts from 3 to 8 while shard 0 is down. The shard returns, and refuses all requests. */
+  async function missChange(): Promise<{ world: World; define: (maxAttempts: number) => Promise<unknown> }> {
+    const world = new World()
+    const { queues } = world.driver()
+    const define = (maxAttempts: number) =>
+      world.time.until(queues.send(queueOf({ maxAttempts }), { ...message, key: '' }, {}))
+    const topology = world.topology.bind(world)
+    const setDown = (down: readonly number[]): Promise<void> => {
+      world.topology = (self) => ({ ...topology(self), time: world.time.wallTime(), down })
+      for (const engine of world.engines) engine.publish()
+      return world.time.settle()
+    }
+    await define(3)
+    world.conduct = (_, { shard }) => (shard === 0 ? 'ignore' : 'answer')
+    await setDown([0])
+    await define(8)
+    world.conduct = (_, { shard }) => (shard === 0 ? 'refuse' : 'answer')
+    await setDown([])
+    await world.time.advance(10_000)
+    expect(attemptsIn(world)).toEqual([3, 8, 8, 8])
+    return { world, define }
+  }
+
+  test('later gets the options that it has missed while it was down', async () => {
+    const { world } = await missChange()
+    world.conduct = () => 'answer'
+    await world.time.advance(5000)
+    expect(attemptsIn(world)).toEqual([8, 8, 8, 8])
+  })
+
+  test('does not get missed options after newer ones', async () => {
+    const { world, define } = await missChange()
+    world.conduct = () => 'answer'
+    await define(9)
+    await world.time.advance(5000)
+    expect(attemptsIn(world)).toEqual([9, 9, 9, 9])
+  })
+
+  test('fails a call that waits for its options at once', async () => {
+    const { world, define } = await missChange()
+    const began = world.time.now()
+    await expect(define(9)).rejects.toMatchObject({ code: 'OVERLOADED' })
+    expect(world.time.now() - began).toBeLessThan(100)
+  })
+})
