@@ -127,3 +127,21 @@ test("an interrupted backup leaves no file under the backup's name, and the same
   expect(full.code).toBe(1)
   expect(full.stderr).toContain('/dev/full/x cannot be written (ENOTDIR)')
 })
+
+test('`restore --paused` also pauses the queue of a schedule that has never fired, in each namespace', async () => {
+  const [source, target] = [await startEmptyNode(), await startEmptyNode()]
+  const file = join(directory, 'scheduled.backup')
+  const namespaces = [[], ['--namespace', 'shop']]
+  for (const flags of namespaces)
+    await troupe(['schedule', 'set', 'reports', 'daily', 'all', '--every', '24h', ...flags], source)
+  await troupe(['backup', file], source)
+  expect(await troupe(['restore', file, '--paused'], target)).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('reports'),
+  })
+  for (const flags of namespaces) {
+    await troupe(['schedule', 'trigger', 'reports', 'daily', ...flags], target)
+    const { stdout } = await troupe(['queue', 'stats', 'reports', '--json', ...flags], target)
+    expect(JSON.parse(stdout)).toMatchObject({ isPaused: true, waiting: 1 })
+  }
+})

@@ -98,5 +98,6 @@ function countOf(query: URLSearchParams, everyMs: Millis, part: (parameter: stri
   if (retention === undefined) return Number(maxBackups ?? USUALLY_KEPT)
   const count = Math.min(Math.ceil(millisOf(retention) / everyMs), Number(maxBackups ?? Number.POSITIVE_INFINITY))
   if (count >= 1 && count <= MOST_KEPT) return count
-  throw badArgument(part('retention'), `a duration such as '7d' that covers 1 to ${MOST_KEPT} backups`, retention)
+  const remedy = count > MOST_KEPT ? `, not ${count}: shorten it, or raise \`every\`` : ", such as '7d'"
+  throw badArgument(part('retention'), `a duration that covers 1 to ${MOST_KEPT} backups${remedy}`, retention)
 }

@@ -116,8 +116,8 @@ export function withBrokers(drivers: AcceptedDrivers, replace: (broker: FacetDri
   }
 }
 
-/** Stands for all queues that Troupe itself uses. */
-const TIMERS = 'troupe/timer/'
+/** The queues with the timers of entities begin with this. In a layout, it stands for all queues that Troupe itself uses. */
+export const TIMERS = 'troupe/timer/'
 
 /** Tells which engine has which data. */
 class Layout implements QueueRoutes {

@@ -3,6 +3,7 @@
 import { namesOf, writeProblems } from '../../../api/runtime/health.ts'
 import { workflowOfQueue } from '../../../api/workflow/queue-name.ts'
 import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.ts'
+import { TIMERS } from '../../../contract/middleware/combined.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
 import type { Problem } from '../schema/answer/cluster.ts'
@@ -89,7 +90,9 @@ export function queueProblems(queues: readonly NamedQueueStats[]): readonly Foun
   const told = stuck.filter(({ unknown }) => unknown?.includes('consumers') !== true)
   const idle = told.filter(({ name, consumers }) => consumers.length === 0 && !isWorkflowData(name))
   const silent = told.filter(({ consumers }) => isSilent(consumers))
+  const timers = queues.filter(({ name, isPaused }) => isPaused && name.includes(TIMERS))
   return [
+    ...queueProblem(timers, 'TIMERS_PAUSED', 'The timers of entities wait until you run `troupe queue resume` for'),
     ...queueProblem(idle, 'NO_CONSUMER', 'No worker takes the waiting messages of'),
     ...queueProblem(silent, 'SILENT_CONSUMER', 'Restart the workers that do not ask for the waiting messages of'),
     ...queues.flatMap(workflowQueueProblems),

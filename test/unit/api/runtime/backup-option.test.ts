@@ -20,7 +20,7 @@ test.each([
   ['/backups?every=60', /from '1s' to '30d'.*got '60'/],
   ['/backups?every=31d', /from '1s' to '30d'/],
   ['/backups?keep=0', /1 to 10000/],
-  ['/backups?every=1s&keep=1d', /1 to 10000/],
+  ['/backups?every=1s&keep=1d', /1 to 10000 backups, not 86400: shorten it/],
   ['/backups?keep=1&keep=2', /twice/],
   ['/backups?key=', /is empty/],
   ['/backups?restore=yes', /'automatic' or 'manual'/],

@@ -2,6 +2,7 @@
 
 import { unknownName } from '../../../../base/argument.ts'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
+import { queueNamed } from '../../../operation/dataset.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
 import {
   addressesOf,
@@ -172,6 +173,7 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
     const options = { ...callOptions(line), pausesQueues, onProgress }
     const { isRepeated, ...restored } = await backups.restore(file.read, options)
     if (isRepeated) terminal.printError('troupe: this backup was restored before: nothing was changed')
+    else if (pausesQueues) await pauseScheduledQueues(line, terminal)
     return describe(restored)
   })
   const text = async (): Promise<readonly string[]> => {
@@ -183,6 +185,16 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
     return [await columns([['QUEUE', 'WAITING', 'DELAYED', 'DEAD'], ...rows]), ...paused]
   }
   yield { jsonLines: [], text }
+}
+
+/** A shard pauses only the queues that it has, and a schedule creates its queue only when it first fires. */
+function pauseScheduledQueues(line: CommandLine, terminal: Terminal): Promise<void> {
+  return askOnce(line, terminal, async (client) => {
+    const schedules = await client.schedules.list(callOptions(line))
+    // A stored name can have a namespace, which `queueNamed` would refuse.
+    for (const name of new Set(schedules.map(({ queue }) => queue)))
+      await client.queue({ ...queueNamed('any'), name }).pause(callOptions(line))
+  })
 }
 
 async function cancelRestoration(backups: Backups, line: CommandLine): Promise<Result> {

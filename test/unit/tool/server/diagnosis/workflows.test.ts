@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
-import { defineWorkflow } from '../../../../../src/entry/index.ts'
+import { defineEntity, defineWorkflow } from '../../../../../src/entry/index.ts'
 import { diagnose } from '../../../../../src/tool/server/diagnosis/diagnosis.ts'
 import { findRunProblems } from '../../../../../src/tool/server/diagnosis/workflows.ts'
 import { type EntityWorld, openWorld, replacing } from '../../../api/entity/world.ts'
@@ -91,6 +91,12 @@ test('starts that wait for a program, refused starts and a paused queue are prob
   expect(await problems()).toEqual(["STARTS_REFUSED the workflow 'order' has 1 refused start among its dead letters"])
   await world.until(Promise.all([starts.purge('dead'), starts.pause()]))
   expect(await problems()).toEqual(["WORKFLOW_QUEUE_PAUSED the workflow 'order' has a paused queue"])
+})
+
+test('a paused queue of the timers of entities is a problem', async () => {
+  const { timers } = defineEntity('cart', { state: () => 0, handlers: {} })
+  await world.until(tool.queue(timers).pause())
+  expect(await problems()).toEqual([expect.stringMatching(/^TIMERS_PAUSED .*troupe\/timer\/cart/)])
 })
 
 test('a child whose workflow no program executes is a problem of that workflow', async () => {
