@@ -137,7 +137,7 @@ test('`restore --paused` also pauses the queue of a schedule that has never fire
   await troupe(['backup', file], source)
   expect(await troupe(['restore', file, '--paused'], target)).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('reports'),
+    stdout: expect.stringContaining('shop~reports'),
   })
   for (const flags of namespaces) {
     await troupe(['schedule', 'trigger', 'reports', 'daily', ...flags], target)

@@ -5,7 +5,7 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { FacetDriver } from '../../../contract/contract.ts'
-import { completeDriver } from '../../../contract/middleware/complete.ts'
+import { type CompleteDriver, completeDriver } from '../../../contract/middleware/complete.ts'
 import { type NativeBackups, type NativeDriver, nativeDriver } from '../../../native/client/native.ts'
 import { CredentialFiles, type CredentialSettings } from '../../../platform/network/credentials.ts'
 import { connectChannel } from '../../../platform/network/tcp-channel.ts'
@@ -19,12 +19,13 @@ export interface ClientSettings extends CredentialSettings {
 /** A client of a cluster that only backs it up and restores it. */
 export interface BackupClient {
   readonly backups: NativeBackups
+  readonly driver: CompleteDriver
   close(): Promise<void>
 }
 
 export async function openBackupClient(settings: ClientSettings): Promise<BackupClient> {
   const { driver, close } = await openClientDriver(settings, true)
-  return { backups: driver.backups, close }
+  return { backups: driver.backups, driver, close }
 }
 
 export async function openClusterDriver(settings: ClientSettings): Promise<FacetDriver> {

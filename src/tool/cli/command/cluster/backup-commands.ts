@@ -1,8 +1,10 @@
 /** `troupe backup` and `troupe restore`: save a whole cluster in a file, and load it into a new one. */
 
 import { unknownName } from '../../../../base/argument.ts'
+import type { CallOptions } from '../../../../contract/contract.ts'
+import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
+import type { CompleteDriver } from '../../../../contract/middleware/complete.ts'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
-import { queueNamed } from '../../../operation/dataset.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
 import {
   addressesOf,
@@ -166,18 +168,20 @@ async function* restoreFile(line: CommandLine, terminal: Terminal): AsyncGenerat
 
 async function* load(file: BackupSource, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const pausesQueues = line.has('paused')
-  yield* withBackups(line, terminal, async (backups) => {
+  yield* withBackups(line, terminal, async (backups, driver) => {
     const report = progressReporter(terminal, REPORT_MS)
     const total = file.bytes
     const onProgress = (done: number): void => report(`${size(done)} of ${size(total)} restored`, { done, total })
     const options = { ...callOptions(line), pausesQueues, onProgress }
     const { isRepeated, ...restored } = await backups.restore(file.read, options)
     if (isRepeated) terminal.printError('troupe: this backup was restored before: nothing was changed')
-    else if (pausesQueues) await pauseScheduledQueues(line, terminal)
+    else if (pausesQueues) await pauseScheduledQueues(driver, callOptions(line))
     return describe(restored)
   })
   const text = async (): Promise<readonly string[]> => {
-    const all = await askOnce(line, terminal, ({ cluster }) => cluster.queueStats(callOptions(line)))
+    const everywhere = { ...clientOptions(line, terminal), namespace: ALL_NAMESPACES }
+    const client = await terminal.connect(await addressesOf(line, terminal), everywhere)
+    const all = await client.cluster.queueStats(callOptions(line)).finally(() => client.close())
     const queues = all.filter(isShownQueue)
     if (queues.length === 0) return []
     const rows = queues.map((queue) => [queue.name, ...[queue.waiting, queue.delayed, queue.dead].map(String)])
@@ -188,13 +192,9 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
 }
 
 /** A shard pauses only the queues that it has, and a schedule creates its queue only when it first fires. */
-function pauseScheduledQueues(line: CommandLine, terminal: Terminal): Promise<void> {
-  return askOnce(line, terminal, async (client) => {
-    const schedules = await client.schedules.list(callOptions(line))
-    // A stored name can have a namespace, which `queueNamed` would refuse.
-    for (const name of new Set(schedules.map(({ queue }) => queue)))
-      await client.queue({ ...queueNamed('any'), name }).pause(callOptions(line))
-  })
+async function pauseScheduledQueues({ schedules, queueAdmin }: CompleteDriver, options: CallOptions): Promise<void> {
+  const queues = new Set((await schedules.schedules(options)).map(({ queue }) => queue))
+  for (const queue of queues) await queueAdmin.pause(queue, true, options)
 }
 
 async function cancelRestoration(backups: Backups, line: CommandLine): Promise<Result> {
@@ -204,10 +204,14 @@ async function cancelRestoration(backups: Backups, line: CommandLine): Promise<R
 }
 
 /** Opens a client for backups, and closes it after `use`. */
-function withBackups(line: CommandLine, terminal: Terminal, use: (backups: Backups) => Results): AsyncIterable<Result> {
+function withBackups(
+  line: CommandLine,
+  terminal: Terminal,
+  use: (backups: Backups, driver: CompleteDriver) => Results,
+): AsyncIterable<Result> {
   const open = async (): Promise<BackupClient> =>
     terminal.openBackups(await addressesOf(line, terminal), clientOptions(line, terminal))
-  return closing(open, ({ backups }) => use(backups))
+  return closing(open, ({ backups, driver }) => use(backups, driver))
 }
 
 function describe({ header, bytes, without, lost }: CheckedBackup): Result {
