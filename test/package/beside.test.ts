@@ -31,8 +31,10 @@ const APPLICATIONS: [name: string, packages: string[], tests?: string, without?:
 async function runTests(project: Project, files: string, without = '^$'): Promise<void> {
   const folder = join(root, 'test/unit/integration')
   for (const file of readdirSync(folder).filter((name) => name.endsWith('.ts'))) {
-    const text = readFileSync(join(folder, file), 'utf8').replace(/(?:\.\.\/)+src\/(.*)\.ts/g, (_, path: string) =>
-      path === 'base/assert' ? join(root, `dist/${path}.js`) : /^index$|\//.test(path) ? 'troupe' : `troupe/${path}`,
+    const text = readFileSync(join(folder, file), 'utf8').replace(
+      /(?:\.\.\/)+src\/(?:entry\/)?(.*)\.ts/g,
+      (_, path: string) =>
+        path === 'base/assert' ? join(root, `dist/${path}.js`) : /^index$|\//.test(path) ? 'troupe' : `troupe/${path}`,
     )
     project.write(`test/${file}`, text)
   }
