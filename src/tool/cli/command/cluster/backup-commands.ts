@@ -1,7 +1,7 @@
 /** `troupe backup` and `troupe restore`: save a whole cluster in a file, and load it into a new one. */
 
 import { unknownName } from '../../../../base/argument.ts'
-import type { CallOptions } from '../../../../contract/contract.ts'
+import type { CallOptions, NamedQueueStats } from '../../../../contract/contract.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
 import type { CompleteDriver } from '../../../../contract/middleware/complete.ts'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
@@ -179,16 +179,23 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
     return describe(restored)
   })
   const text = async (): Promise<readonly string[]> => {
-    const everywhere = { ...clientOptions(line, terminal), namespace: ALL_NAMESPACES }
-    const client = await terminal.connect(await addressesOf(line, terminal), everywhere)
-    const all = await client.cluster.queueStats(callOptions(line)).finally(() => client.close())
-    const queues = all.filter(isShownQueue)
+    const queues = (await queuesOfAllNamespaces(line, terminal)).filter(isShownQueue)
     if (queues.length === 0) return []
     const rows = queues.map((queue) => [queue.name, ...[queue.waiting, queue.delayed, queue.dead].map(String)])
     const paused = pausesQueues ? ["all queues are paused: 'troupe queue resume QUEUE' starts one"] : []
     return [await columns([['QUEUE', 'WAITING', 'DELAYED', 'DEAD'], ...rows]), ...paused]
   }
   yield { jsonLines: [], text }
+}
+
+async function queuesOfAllNamespaces(line: CommandLine, terminal: Terminal): Promise<readonly NamedQueueStats[]> {
+  const options = { ...clientOptions(line, terminal), namespace: ALL_NAMESPACES }
+  const client = await terminal.connect(await addressesOf(line, terminal), options)
+  try {
+    return await client.cluster.queueStats(callOptions(line))
+  } finally {
+    await client.close()
+  }
 }
 
 /** A shard pauses only the queues that it has, and a schedule creates its queue only when it first fires. */
