@@ -88,9 +88,9 @@ its newest backup.`,
     `The cluster can have any number of nodes, and must have as many shards as that of the backup. Until all data is there,
 it answers no program, except for maps with another sharding than 'hash'. After an interruption, the same command
 continues.`,
-    `Fencing tokens, revisions and offsets continue above those of the old cluster. Each ttl or other time limit keeps
-the time that it had left. Schedules do not fire for the time since the backup, except once where they have the option
---missed.`,
+    `Fencing tokens, revisions and offsets continue above those of the old cluster. A key expires at its original time.
+Other time limits, such as a message's ttl, keep the time that they had left. Schedules do not fire for the time since
+the backup, except once where they have the option --missed.`,
     `The runs of workflows go on from their state in the backup, so their later steps execute again. --paused stops
 their timers, but not their steps. To stop these too, start no program that executes the workflows.`,
   ],
