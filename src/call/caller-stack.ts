@@ -31,6 +31,18 @@ export function callersOf(running: AnyFunction): readonly string[] {
   return framesOf(holder.stack)
 }
 
+/** The name of the function that has called `running`, such as `race` for `Promise.race`. No setting of `Error` counts. */
+export function callerName(running: AnyFunction): string {
+  const settings = { stackTraceLimit: 1, prepareStackTrace: undefined }
+  const former = Object.keys(settings).map((name) => [name, Reflect.get(Error, name)] as const)
+  const holder: { stack?: string } = {}
+  for (const [name, value] of Object.entries(settings)) Reflect.set(Error, name, value)
+  Reflect.get(Error, 'captureStackTrace')(holder, running)
+  const name = /at (?:\w+\.)?(\w+) \(/.exec(String(holder.stack))?.[1]
+  for (const [setting, value] of former) Reflect.set(Error, setting, value)
+  return name ?? ''
+}
+
 /** Returns a copy of an error of Troupe whose stack ends with these frames. Other errors stay as they are. */
 export function withCallers(error: unknown, callers: readonly string[], origin: Origin): unknown {
   if (!(error instanceof TroupeError) || callers.length === 0) return error

@@ -281,6 +281,8 @@ export type {
   ChildRunOptions,
   Continuation,
   ErrorClass,
+  RaceMembers,
+  RaceWinner,
   ReceivedSignals,
   RunLabels,
   RunScope,

@@ -73,6 +73,7 @@ class Probe {
     return replacing(run, {
       scope: (part, options) =>
         run.scope(typeof part === 'function' ? (inner) => part(this.#wrap(inner, random)) : part, options),
+      race: (members) => run.race(this.#wrapMembers(members, random)),
       step: (name, work, options) => {
         const count = this.#count(`step ${name}`)
         const undo = options?.undo
@@ -98,6 +99,13 @@ class Probe {
       random: () => drawn(run.random(), random.next()),
       uuid: () => drawn(run.uuid(), uuidOf(random)),
     })
+  }
+
+  #wrapMembers<Members extends object>(members: Members, random: Random): Members {
+    if (Object.prototype.toString.call(members) !== '[object Object]') return members
+    const wrap = (member: unknown): unknown =>
+      typeof member === 'function' ? (inner: WorkflowRun): unknown => member(this.#wrap(inner, random)) : member
+    return Object.fromEntries(Object.entries(members).map(([name, member]) => [name, wrap(member)])) as Members
   }
 
   /** The runtime calls handlers and conditions from outside the code. */

@@ -72,7 +72,7 @@ export class Recorder {
       const store = this.#stores.find(({ map }) => map === effect.map)
       if (store === undefined) continue
       const { title, head, last } = await this.#changed(store, effect.key, decodeHead(effect.value))
-      if (last !== undefined) writer = `${isOutcome(last) ? callTitle(last.subject) : `the ${last.type}`} of ${title}`
+      if (last !== undefined) writer = `${isOutcome(last) ? callTitle(last.call) : `the ${last.type}`} of ${title}`
       point = last === undefined ? `while ${title} was ${head.state}` : `after the commit of ${writer}`
     }
     for (const effect of effects) this.#effect(effect, writer)
@@ -99,16 +99,22 @@ export class Recorder {
       this.ends.set(`the end of ${store.nameOf(id)}`, `${state} with ${end}`)
       this.durations.set(store.nameOf(id), this.#parts.clock.now())
     }
-    return { title, head, last: records.find(isOutcome) ?? records[0] }
+    return {
+      title,
+      head,
+      last: records.find(isOutcome) ?? records.find(({ type }) => type !== 'rules' && type !== 'took'),
+    }
   }
 
-  #record(store: RunStore, title: string, { type, subject, value }: HistoryRecord): void {
-    if (type === 'start') this.calls.set(`the input of ${title}`, this.#show(store.values.decode(value)))
+  #record(store: RunStore, title: string, record: HistoryRecord): void {
+    const { type } = record
+    if (type === 'start') this.calls.set(`the input of ${title}`, this.#show(store.values.decode(record.value)))
     if (type !== 'done' && type !== 'failed') return
-    const name = `${callTitle(subject)} of ${title}`
+    const name = `${callTitle(record.call)} of ${title}`
     this.calls.set(name, type)
-    if (!subject.startsWith('step') || value.length === 0) return
-    this.results.set(name, type === 'done' ? this.#show(store.values.decode(value)) : this.#error(store, value))
+    if (!record.call.startsWith('step')) return
+    if (type === 'failed') this.results.set(name, this.#error(store, record.error))
+    else if (record.value.length > 0) this.results.set(name, this.#show(store.values.decode(record.value)))
   }
 
   #error({ values }: RunStore, value: Uint8Array): string {

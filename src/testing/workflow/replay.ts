@@ -6,11 +6,13 @@ import type { WorkflowHandle } from '../../api/workflow/call/handle.ts'
 import { readRun, type StoredRun } from '../../api/workflow/call/inspect.ts'
 import type { RunListOptions } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
+import { frozenRules } from '../../api/workflow/frozen/rules.ts'
+import { readRecords, rowOf, writeRow } from '../../api/workflow/history/codec.ts'
 import { decodeHead, encodeHead } from '../../api/workflow/history/head.ts'
 import { RunHistory } from '../../api/workflow/history/history.ts'
-import { callTitle, readRecords, writeRecord } from '../../api/workflow/history/record.ts'
+import { callTitle } from '../../api/workflow/history/record.ts'
 import { RunValues } from '../../api/workflow/history/values.ts'
-import { Replay } from '../../api/workflow/run/replay.ts'
+import { Replay } from '../../api/workflow/replay/replay.ts'
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { ByteWriter } from '../../base/binary/bytes.ts'
 import { isTroupeError, messageOf } from '../../base/error.ts'
@@ -48,7 +50,7 @@ export async function save(
   const lines: string[] = []
   for await (const { workflow, id, head, records } of storedRuns(troupe, workflows, selection)) {
     const writer = new ByteWriter(1024)
-    for (const record of records) writeRecord(writer, record)
+    for (const record of records) writeRow(writer, rowOf(record))
     const bytes = encodeHead({ ...head, pages: 0, tail: writer.take(0) }, new ByteWriter(1024))
     const history = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
     lines.push(JSON.stringify({ workflow, id, state: head.state, history }))
@@ -87,7 +89,6 @@ export async function replayAll(
 async function replayOne(ports: TestPorts, definition: WorkflowDefinition, run: NamedRun): Promise<Replay> {
   const history = new RunHistory()
   for (const record of run.records) history.add(record)
-  const ignore = (): void => {}
   const replay = new Replay({
     definition,
     values: new RunValues(codecOf()).within(definition),
@@ -95,8 +96,8 @@ async function replayOne(ports: TestPorts, definition: WorkflowDefinition, run: 
     head: run.head,
     history,
     settled: () => ports.settled(),
-    enter: (work) => ports.contexts.run(undefined, work, ignore),
-    strayed: ignore,
+    enter: (work) => ports.contexts.run(undefined, work, () => {}),
+    frozenRules,
   })
   while (replay.isBehind) await replay.advance()
   return replay
@@ -114,7 +115,7 @@ function misfitOf(replay: Replay, { head }: NamedRun): string | undefined {
     return `the run has not failed, but the code throws "${messageOf(values.decodeError(failure.error))}"`
   if (open.size === 0 || [...open.values()].some(({ kind }) => kind !== 'signal')) return undefined
   const awaited = [...open.keys()].map(callTitle)
-  const unread = calls.inbox.unread.map(({ subject }) => `signal '${subject}'`)
+  const unread = calls.inbox.unread.map(({ name }) => `signal '${name}'`)
   const [former] = head.state === 'waiting' ? head.waitsFor : unread
   if (former === undefined || head.waitsFor.some((wait) => awaited.includes(wait))) return undefined
   return `the run has waited for ${former}, but the code waits for ${awaited.join(', ')}: use \`run.version\` for new waits`

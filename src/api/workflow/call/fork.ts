@@ -1,14 +1,26 @@
 /** Starts a run with the beginning of another run's history. */
 
 import { invalidArgument, unknownName } from '../../../base/argument.ts'
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { newHead } from '../history/changes.ts'
+import { unnamedRulesOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
 import { isCounted, RUN_TICKET } from '../history/history.ts'
 import { type LabelChange, relabelled } from '../history/labels.ts'
-import { callKey, callTitle, type HistoryRecord, isInert, isOutcome, parseCall, recordOf } from '../history/record.ts'
+import {
+  callKey,
+  callTitle,
+  type HistoryRecord,
+  isInert,
+  isOutcome,
+  parseCall,
+  type RecordType,
+  recordOf,
+  recordsOf,
+} from '../history/record.ts'
 import { FORKING_MS } from '../history/store.ts'
 import type { Commander } from './commander.ts'
 import { readRun } from './inspect.ts'
@@ -31,8 +43,12 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
   if ((await store.readHead(id, options)).head !== undefined) throw taken()
   const labels = relabelled(origin.labels, wanted.labels)
   const fresh = newHead(Math.floor(await store.time(id, options)), randomId(store.parts.random))
-  const mark = recordOf({ type: 'fork', value: store.values.encode(wanted.origin, 'the origin') }, fresh.startedAt)
-  const pages = await store.writePages(id, fresh.nonce, [...copied, mark], options)
+  const marks = [
+    { type: 'rules', version: recordsOf(records, 'rules')[0]?.version ?? unnamedRulesOf(records) },
+    { type: 'fork', origin: store.values.encode(wanted.origin, 'the origin') },
+  ] as const
+  const all = [...copied, ...marks.map((mark) => recordOf(mark, fresh.startedAt))]
+  const pages = await store.writePages(id, fresh.nonce, all, options)
   const { version, seed, inputHash, givenHash, keep } = origin
   const plan = (draft: Draft): void => {
     if (draft.head?.nonce === fresh.nonce) return
@@ -62,13 +78,13 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
 function undoneOf(records: readonly HistoryRecord[], end: number): string | undefined {
   const undos = new Map<string, number[]>()
   let first: string | undefined
-  for (const [at, { type, subject }] of [...records.entries()].reverse()) {
-    if (type !== 'done') continue
-    const { kind, name } = parseCall(subject)
+  for (const [at, record] of [...records.entries()].reverse()) {
+    if (record.type !== 'done') continue
+    const { kind, name } = parseCall(record.call)
     const later = undos.get(name) ?? []
     undos.set(name, later)
     if (kind === 'undo') later.push(at)
-    else if (kind === 'step' && (later.pop() ?? 0) > end && at < end) first = subject
+    else if (kind === 'step' && (later.pop() ?? 0) > end && at < end) first = record.call
   }
   return first
 }
@@ -76,9 +92,9 @@ function undoneOf(records: readonly HistoryRecord[], end: number): string | unde
 /** The fork gets the results and signals before the step. It makes the unfinished steps again, from their first attempt. */
 function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name: string): readonly HistoryRecord[] {
   const key = callKey('step', count, from)
-  const end = records.findIndex((record) => isOutcome(record) && record.subject === key)
+  const end = records.findIndex((record) => isOutcome(record) && record.call === key)
   if (end < 0) {
-    const calls = records.filter(isOutcome).map(({ subject }) => parseCall(subject))
+    const calls = records.filter(isOutcome).map(({ call }) => parseCall(call))
     const steps = new Set(calls.filter(({ kind }) => kind === 'step').map((call) => call.name))
     if (!steps.has(from)) throw invalidArgument(unknownName(`${name} has no finished attempt of step`, from, steps))
     throw invalidArgument(`${name} has not used step '${from}' ${count} times: choose a lower \`count\``)
@@ -91,25 +107,29 @@ function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name
     throw invalidArgument(
       `${name} has undone ${callTitle(undone)}, which a fork would count as done: fork from that step`,
     )
-  const subjectsOf = (some: readonly HistoryRecord[], ...types: HistoryRecord['type'][]): Set<string> =>
-    new Set(some.filter(({ type }) => types.includes(type)).map(({ subject }) => subject))
+  const callsOf = (some: readonly HistoryRecord[], ...types: RecordType[]): Set<string> =>
+    new Set(recordsOf(some, ...types).flatMap((record) => ('call' in record ? record.call : [])))
   // The fork takes the result of a child that was under way, or waits for it. One that has failed begins again.
-  const begun = subjectsOf(before, 'spawn', 'adopt', 'sent')
-  const results = records.slice(end).filter(({ type, subject }) => type === 'done' && begun.has(subject))
-  const lost = subjectsOf(records, 'failed', 'release')
-  const finished = subjectsOf([...before, ...results], 'done', 'failed')
+  const begun = callsOf(before, 'spawn', 'adopt', 'sent')
+  const results = recordsOf(records.slice(end), 'done').filter(({ call }) => begun.has(call))
+  const lost = callsOf(records, 'failed', 'cancelChild', 'killChild')
+  const finished = callsOf([...before, ...results], 'done', 'failed')
   const lastEvent = before.findLastIndex(isCounted)
   const copied = before.flatMap((record, at): HistoryRecord | [] => {
-    const { type, subject } = record
+    const { type } = record
     // A wait that has begun together with the step begins again with it.
-    if (type === 'wait' && at > lastEvent) return []
-    // The code has begun with the permit of its run. The number tells that permit from the one which the fork needs.
-    if (type === 'permit' && subject === RUN_TICKET) return { ...record, number: 1 }
+    if (type === 'rules' || (type === 'wait' && at > lastEvent)) return []
+    // The code has begun with the permit of its run. The id tells that permit from the one which the fork needs.
+    if (type === 'permit' && record.call === RUN_TICKET) return { ...record, id: 1 }
     if (type === 'spawn' || type === 'adopt')
-      return finished.has(subject) || !lost.has(subject) ? { ...record, type: 'adopt' } : []
+      return finished.has(record.call) || !lost.has(record.call) ? { ...record, type: 'adopt' } : []
     return type === 'start' || isInert(record) || isCounted(record) ? record : []
   })
   // A signal that is on its way must not be sent again.
-  const sent = before.filter(({ type, subject }) => type === 'sent' && !finished.has(subject) && !lost.has(subject))
-  return [...copied, ...results, ...sent.map((record) => ({ ...record, type: 'done' as const }))]
+  const sent = recordsOf(before, 'sent').filter(({ call }) => !finished.has(call) && !lost.has(call))
+  return [
+    ...copied,
+    ...results,
+    ...sent.map((each) => ({ ...each, type: 'done' as const, attempt: 0, value: NO_BYTES })),
+  ]
 }

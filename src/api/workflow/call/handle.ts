@@ -6,9 +6,10 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { CALL_OPTIONS, type Checked, callOf, checkedCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
-import { isPromise } from '../../data/waiting.ts'
+import { endOfCall, isPromise } from '../../data/waiting.ts'
 import type {
   ForkOptions,
   RunEvent,
@@ -27,8 +28,8 @@ import type { End } from '../history/changes.ts'
 import { checkedLabels } from '../history/labels.ts'
 import type { Order, SentSignal } from '../history/mail.ts'
 import { derived, fingerprintOf, tried } from '../history/values.ts'
+import type { RequestKind } from '../replay/requests.ts'
 import { validInput, validSignal } from '../run/checked.ts'
-import type { RequestKind } from '../run/requests.ts'
 import type { Commander } from './commander.ts'
 import { fork } from './fork.ts'
 import { eventsOf, readRun, statusOf } from './inspect.ts'
@@ -42,7 +43,10 @@ const UNCHECKED = { isUnchecked: true } as const
 
 export class WorkflowHandle implements TroupeWorkflow {
   static {
-    publicCalls(WorkflowHandle.prototype, { except: ['inTrace', 'newId', 'numberOf', 'signalOf'] })
+    publicCalls(WorkflowHandle.prototype, {
+      except: ['inTrace', 'newId', 'numberOf', 'signalOf', 'ask', 'resultOf'],
+      handler: ['startAndUpdate'],
+    })
   }
 
   readonly commander: Commander
@@ -75,6 +79,51 @@ export class WorkflowHandle implements TroupeWorkflow {
     const call = checkedCall('workflow.startAndSignal', options, SIGNAL_OPTIONS)
     checkRunId(id)
     return this.#start(id, input, await this.signalOf(name, value, call), call)
+  }
+
+  startAndUpdate(id: string, input: unknown, update: Named, ...[value, given]: Asking): Promise<never> {
+    const start = async (options: CallOptions): Promise<void> => {
+      checkRunId(id)
+      refuseWithin(this.commander.store.parts.driver, 'an update')
+      // A run that exists keeps its input.
+      await this.#start(id, input, undefined, options).catch(
+        (error) => isTroupeError(error, 'CONFLICT') || Promise.reject(error),
+      )
+    }
+    return this.ask({ id, type: 'update', caller: 'workflow.startAndUpdate', start }, update, value, given)
+  }
+
+  /** Sends an update or a query, and resolves with its answer. */
+  async ask(
+    { id, type, caller, start }: Question,
+    request: Named,
+    input: unknown,
+    given: RunSignalOptions = NO_OPTIONS,
+  ): Promise<never> {
+    const { commander } = this
+    const options = checkedCall(caller, given, type === 'update' ? SIGNAL_OPTIONS : CALL_OPTIONS)
+    const maker = type === 'update' ? 'defineUpdate' : 'defineQuery'
+    if (typeof request !== 'string' && request?.kind !== type)
+      throw badArgument(`the ${type}`, `a name, or the result of ${maker}()`, request)
+    const name = typeof request === 'string' ? request : request.name
+    checkLabel(`the name of the ${type}`, name)
+    const value = commander.store.values.for(this.definition).encode(input, `the input of ${type} '${name}'`)
+    // A signal may have the same name and deduplication id.
+    const asked = { type, name, value, number: derived(type, this.numberOf(options)) }
+    let call = callOf(options)
+    if (start !== undefined) {
+      const { parts } = commander.store
+      const { deadline } = endOfCall(parts, call)
+      await start(call)
+      call = { ...call, timeout: Math.max(1, deadline - parts.clock.now()) }
+    }
+    return this.resultOf(await commander.reach(id, call, () => commander.ask(id, asked, call))) as never
+  }
+
+  resultOf({ state, value }: End): unknown {
+    const { values } = this.commander.store
+    if (state === 'completed') return values.decode(value)
+    throw values.decodeError(value, this.definition?.options.errors)
   }
 
   run(id: string): RunHandle {
@@ -152,6 +201,16 @@ export class WorkflowHandle implements TroupeWorkflow {
 }
 
 type Named = Pick<RunRequest<RequestKind, never, unknown>, 'kind' | 'name'> | string
+type Asking = [input?: unknown, options?: RunSignalOptions]
+
+interface Question {
+  readonly id: string
+  readonly type: RequestKind
+  /** The name of the call in errors. */
+  readonly caller: string
+  /** Starts the run, once the arguments have proved valid. */
+  readonly start?: (options: CallOptions) => Promise<void>
+}
 
 class WorkflowRunHandle implements RunHandle {
   static {
@@ -170,15 +229,15 @@ class WorkflowRunHandle implements RunHandle {
 
   async result(given: CallOptions<Duration> = NO_OPTIONS): Promise<unknown> {
     const options = checkedCall('run.result', given, CALL_OPTIONS)
-    return this.#valueOf(await this.#reach(options, () => this.#commander.awaitEnd(this.id, options)))
+    return this.#workflow.resultOf(await this.#reach(options, () => this.#commander.awaitEnd(this.id, options)))
   }
 
-  update(update: Named, ...[input, options = NO_OPTIONS]: [unknown?, RunSignalOptions?]): Promise<never> {
-    return this.#ask('update', update, input, options) as Promise<never>
+  update(update: Named, ...[input, options]: Asking): Promise<never> {
+    return this.#workflow.ask({ id: this.id, type: 'update', caller: 'run.update' }, update, input, options)
   }
 
-  query(query: Named, ...[input, options = NO_OPTIONS]: [unknown?, CallOptions<Duration>?]): Promise<never> {
-    return this.#ask('query', query, input, options) as Promise<never>
+  query(query: Named, ...[input, options]: Asking): Promise<never> {
+    return this.#workflow.ask({ id: this.id, type: 'query', caller: 'run.query' }, query, input, options)
   }
 
   stream<Value>(options: RunStreamOptions = NO_OPTIONS): AsyncIterable<RunStreamEntry<Value>> {
@@ -188,32 +247,6 @@ class WorkflowRunHandle implements RunHandle {
     checkSignal(call.signal)
     const read = (): AsyncIterator<RunStreamEntry> => readStream(this.#commander, this.id, from, call)
     return { [Symbol.asyncIterator]: read as () => AsyncIterator<RunStreamEntry<Value>> }
-  }
-
-  async #ask(type: RequestKind, request: Named, input: unknown, given: RunSignalOptions): Promise<unknown> {
-    const options = checkedCall(`run.${type}`, given, type === 'update' ? SIGNAL_OPTIONS : CALL_OPTIONS)
-    if (typeof request !== 'string' && request?.kind !== type)
-      throw badArgument(
-        `the ${type}`,
-        `a name, or the result of ${type === 'update' ? 'defineUpdate' : 'defineQuery'}()`,
-        request,
-      )
-    const name = typeof request === 'string' ? request : request.name
-    checkLabel(`the name of the ${type}`, name)
-    const value = this.#commander.store.values
-      .for(this.#workflow.definition)
-      .encode(input, `the input of ${type} '${name}'`)
-    // A signal may have the same name and deduplication id.
-    const number = derived(type, this.#workflow.numberOf(options))
-    return this.#valueOf(
-      await this.#reach(options, () => this.#commander.ask(this.id, { type, name, value, number }, callOf(options))),
-    )
-  }
-
-  #valueOf({ state, value }: End): unknown {
-    const { values } = this.#commander.store
-    if (state === 'completed') return values.decode(value)
-    throw values.decodeError(value, this.#workflow.definition?.options.errors)
   }
 
   async signal(name: string, value?: unknown, given: RunSignalOptions = NO_OPTIONS): Promise<void> {

@@ -6,26 +6,9 @@ import { decodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunEvent, RunStatus } from '../definition/handle.ts'
 import { notFound } from '../history/commands.ts'
 import type { Head } from '../history/head.ts'
-import { type HistoryRecord, isOutcome, parseCall } from '../history/record.ts'
+import { type HistoryRecord, parseCall, recordsOf } from '../history/record.ts'
 import type { RunStore } from '../history/store.ts'
 import type { RunValues } from '../history/values.ts'
-import { answerOf } from '../run/requests.ts'
-
-const EVENTS: readonly RunEvent['type'][] = [
-  'start',
-  'done',
-  'retry',
-  'failed',
-  'spawn',
-  'signal',
-  'cancel',
-  'resume',
-  'recovered',
-  'end',
-  'update',
-  'answer',
-  'fork',
-]
 
 export interface StoredRun {
   readonly head: Head
@@ -59,28 +42,49 @@ export function statusOf({ workflow, values }: RunStore, id: string, head: Head)
 }
 
 export function eventsOf(records: readonly HistoryRecord[], values: RunValues): RunEvent[] {
-  const updates = new Set(records.filter(({ type }) => type === 'update').map(({ number }) => number))
+  const updates = new Set(recordsOf(records, 'update').map(({ id }) => id))
+  const takers = new Map(recordsOf(records, 'took').map(({ call, id }) => [`${id} ${parseCall(call).name}`, call]))
+  const content = (bytes: Uint8Array, isError = false): Partial<RunEvent> => {
+    if (bytes.length === 0) return {}
+    return isError ? { error: failureRecord(values.decodeError(bytes)) } : { value: values.decode(bytes) }
+  }
+  const detailsOf = (record: HistoryRecord): object | false => {
+    switch (record.type) {
+      case 'done':
+        return { ...callOf(record), ...content(record.value) }
+      case 'retry':
+      case 'failed':
+        return { ...callOf(record), ...content(record.error, true) }
+      case 'spawn':
+        return { ...callOf(record), ...content(record.child) }
+      case 'signal': {
+        const taker = takers.get(`${record.id} ${record.name}`)
+        return { name: record.name, count: taker && parseCall(taker).count, ...content(record.value) }
+      }
+      case 'taken':
+      case 'update':
+        return { name: record.name, ...content(record.value) }
+      case 'answer':
+        return updates.has(record.id) && { name: record.name, ...content(record.value, record.isError) }
+      case 'start':
+      case 'end':
+        return content(record.value, record.type === 'end' && record.state !== 'completed')
+      case 'cancel':
+        return content(record.error, true)
+      case 'fork':
+        return content(record.origin)
+      default:
+        return (record.type === 'resume' || record.type === 'recovered') && {}
+    }
+  }
   return records.flatMap((record) => {
-    const { at, subject, value } = record
-    const type = record.type === 'taken' ? 'signal' : EVENTS.find((each) => each === record.type)
-    if (type === undefined || (type === 'answer' && !updates.has(record.number))) return []
-    const isError =
-      type === 'retry' ||
-      type === 'failed' ||
-      type === 'cancel' ||
-      (type === 'end' && subject !== 'completed') ||
-      (type === 'answer' && answerOf(record).state === 'failed')
-    const content = isError
-      ? { error: value.length > 0 ? failureRecord(values.decodeError(value)) : undefined }
-      : { value: value.length > 0 ? values.decode(value) : undefined }
-    return { type, at, ...defined({ ...subjectOf(record), ...content }) }
+    const details = detailsOf(record)
+    const type = (record.type === 'taken' ? 'signal' : record.type) as RunEvent['type']
+    return details === false ? [] : { type, at: record.at, ...defined(details) }
   })
 }
 
-function subjectOf(record: HistoryRecord): Record<string, unknown> {
-  const { type, subject, number, began } = record
-  if (type === 'signal' || type === 'taken' || type === 'update' || type === 'answer') return { name: subject }
-  if (!isOutcome(record) && type !== 'spawn') return {}
-  const { kind, name, count } = parseCall(subject)
-  return { kind, name: name || undefined, count, attempt: number || undefined, began: began > 0 ? began : undefined }
+function callOf({ call, attempt, began }: { call: string; attempt?: number; began?: number }): object {
+  const { kind, name, count } = parseCall(call)
+  return { kind, name: name || undefined, count, attempt: attempt || undefined, began: began || undefined }
 }

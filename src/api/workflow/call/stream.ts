@@ -1,13 +1,18 @@
 /** Reads the stream of a run from any offset, and follows it to the run's end. */
 
+import { defined } from '../../../base/argument.ts'
 import { IDEMPOTENT, retry } from '../../../call/retry.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { decodeFailure } from '../../message/failure-record.ts'
 import type { RunStreamEntry } from '../definition/handle.ts'
+import { readEntries } from '../history/codec.ts'
 import { notFound } from '../history/commands.ts'
 import { hasEnded } from '../history/head.ts'
-import { type HistoryRecord, parseCall } from '../history/record.ts'
+import { parseCall, type StreamEntry } from '../history/record.ts'
 import { derived, type RunValues } from '../history/values.ts'
 import type { Commander } from './commander.ts'
+
+type Entry = StreamEntry & { readonly offset: number }
 
 export async function* readStream(
   commander: Commander,
@@ -23,13 +28,11 @@ export async function* readStream(
     if (head === undefined) throw notFound(store.nameOf(id))
     const { stream } = head
     if (stream !== undefined && offset < stream.length) {
-      const read = (number: number): Promise<HistoryRecord[]> =>
-        retrying(() => store.readPage(id, stream, number, options))
+      const read = (number: number): Promise<Entry[]> =>
+        retrying(() => store.readPage(id, stream, number, options)).then(readEntries)
       if (offset === from && from > 0) page = await pageWith(offset, stream.pages, read)
       for (; page <= stream.pages; page++)
-        yield* (await read(page))
-          .filter(({ number }) => number >= offset)
-          .map((record) => entryOf(record, store.values))
+        yield* (await read(page)).filter((entry) => entry.offset >= offset).map((entry) => entryOf(entry, store.values))
       page = stream.pages
       offset = stream.length
     }
@@ -38,28 +41,19 @@ export async function* readStream(
 }
 
 /** Searches the page that has an offset. */
-async function pageWith(
-  offset: number,
-  last: number,
-  read: (page: number) => Promise<HistoryRecord[]>,
-): Promise<number> {
+async function pageWith(offset: number, last: number, read: (page: number) => Promise<Entry[]>): Promise<number> {
   let [low, high] = [0, last]
   while (low < high) {
     const middle = Math.ceil((low + high) / 2)
     const [first] = await read(middle)
-    if (first !== undefined && first.number <= offset) low = middle
+    if (first !== undefined && first.offset <= offset) low = middle
     else high = middle - 1
   }
   return low
 }
 
-function entryOf({ type, subject, number, began, value }: HistoryRecord, values: RunValues): RunStreamEntry {
-  const isValue = type === 'done'
-  return {
-    offset: number,
-    type: isValue ? 'value' : 'repeat',
-    step: parseCall(subject).name,
-    call: derived(began, subject).toString(36),
-    value: isValue ? values.decode(value) : undefined,
-  }
+function entryOf({ type, call, nonce, value, offset }: Entry, values: RunValues): RunStreamEntry {
+  const entry = { offset, type, step: parseCall(call).name, call: derived(nonce, call).toString(36), value: undefined }
+  if (type === 'value') return { ...entry, value: values.decode(value) }
+  return { ...entry, ...defined({ error: decodeFailure(value) }) }
 }

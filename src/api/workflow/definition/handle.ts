@@ -89,7 +89,7 @@ export interface RunEvent {
   readonly kind?: 'step' | 'undo' | 'sleep' | 'signal' | 'child' | 'until' | 'send'
   /** The name of the step, the signal, the update or the child's workflow. */
   readonly name?: string
-  /** Which use of this name it is, 1 for the first. */
+  /** Which use of this name it is, 1 for the first. For a `'signal'`, this names the wait that has taken it. */
   readonly count?: number
   /** The number of the attempt of a step or an `undo`. */
   readonly attempt?: number
@@ -113,7 +113,7 @@ export interface StartOptions extends CallOptions<Duration> {
 export interface RunStreamEntry<Value = unknown> {
   /** The position in the stream, from 0. */
   readonly offset: number
-  /** `'repeat'` says that the step begins again: discard its earlier values. */
+  /** `'repeat'` says that the step begins again, or with `error` that it has failed: discard its earlier values. */
   readonly type: 'value' | 'repeat'
   /** The name of the step that has written the entry. */
   readonly step: string
@@ -121,6 +121,8 @@ export interface RunStreamEntry<Value = unknown> {
   readonly call: string
   /** The value that the step has written; undefined for `'repeat'`. */
   readonly value: Value | undefined
+  /** In a `'repeat'`: the error with which the step has failed for good. It writes nothing more. */
+  readonly error?: FailureRecord
 }
 
 /** Options of `run.stream`. */
@@ -170,8 +172,8 @@ export interface RunHandle<Result = unknown, Signals = AnySignals> {
   /** Stores a signal, which the run keeps until it asks for it. Rejects with `CONFLICT` if the run has ended. */
   signal<Name extends keyof Signals & string>(name: Name, ...rest: SignalArguments<Signals[Name]>): Promise<void>
   /**
-   * Sends an update, and resolves with its answer. Rejects with the error of its validator or handler, and with
-   * `CONFLICT` if the run does not take the update now. After `OUTCOME_UNKNOWN`, repeat it with the same `deduplicate`.
+   * Sends an update, and resolves with its answer. Waits for a run that is queued. Rejects with the error of its
+   * validator or handler, and with `CONFLICT` if the run does not take the update. After `OUTCOME_UNKNOWN`, repeat it with the same `deduplicate`.
    */
   update<Input = unknown, Answer = unknown>(
     update: RunRequest<'update', Input, Answer> | string,
@@ -220,6 +222,19 @@ export interface TroupeWorkflow<Input = unknown, Result = unknown, Signals = Any
     name: Name,
     ...rest: SignalArguments<Signals[Name]>
   ): Promise<RunHandle<Result, Signals>>
+  /**
+   * Sends an update to a run, and starts the run with `input` first if it does not exist. Resolves with the answer. The
+   * run stays if it refuses the update.
+   *
+   * @example
+   * const total = await troupe.workflow(basket).startAndUpdate('ann', undefined, add, 'tea')
+   */
+  startAndUpdate<Given = unknown, Answer = unknown>(
+    id: string,
+    input: Input,
+    update: RunRequest<'update', Given, Answer> | string,
+    ...rest: SignalArguments<NoInfer<Given>>
+  ): Promise<Answer>
   /** Returns a handle on the run with this id. */
   run(id: string): RunHandle<Result, Signals>
 }

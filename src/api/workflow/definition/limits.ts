@@ -15,6 +15,11 @@ export const STEPS_LIMIT = 50_000
 export const HISTORY_LIMIT_BYTES: number = 64 * 1024 * 1024
 /** The share of these limits at which a run warns. */
 export const WARNING_SHARE = 0.25
+/** From either size on, a run should continue as new. Changing them would change the replay of stored runs. */
+export const LONG_HISTORY: { readonly steps: number; readonly bytes: number } = {
+  steps: 10_000,
+  bytes: 8 * 1024 * 1024,
+}
 /** The most calls that a run waits for at once. */
 export const OPEN_CALLS_LIMIT = 10_000
 /** The most keys, messages and records of a step. The run needs the rest of a transaction for itself. */

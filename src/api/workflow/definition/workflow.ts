@@ -177,6 +177,19 @@ export interface RunScope<Result = unknown> extends Promise<Result> {
   cancel(this: void): void
 }
 
+/** The members of a race by their names: calls of `run`, or functions that get a `run` of their own. */
+export type RaceMembers<Run> = Readonly<Record<string, PromiseLike<unknown> | ((run: Run) => unknown)>>
+
+/** The name and the value of the member that has won a race. */
+export type RaceWinner<Members> = {
+  [Name in keyof Members]: {
+    /** The name of the member. */
+    readonly name: `${Exclude<Name, symbol>}`
+    /** The result of the member. */
+    readonly value: Awaited<Members[Name] extends (run: never) => infer Result ? Result : Members[Name]>
+  }
+}[keyof Members]
+
 /** The input and the options of a child. An input that may be undefined can be left out. */
 export type ChildArguments<Input> = undefined extends Input
   ? [input?: Input, options?: ChildRunOptions]
@@ -217,8 +230,8 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown, Rules = unde
   sleep(this: void, time: Duration | { getTime(): WallMillis }): Promise<void>
   /**
    * Resolves with the value of the next signal with this name, which may have come before the call. Rejects with
-   * `TIMEOUT` if none comes within `timeout`, or resolves with `otherwise` if that is given. A call that has lost a
-   * `Promise.race` takes no signal.
+   * `TIMEOUT` if none comes within `timeout`, or resolves with `otherwise` if that is given. Of several waits, the
+   * oldest gets the signal. One that has itself lost a race, and has no other listener, takes none.
    */
   signal<Name extends keyof Signals & string, const Otherwise = never>(
     this: void,
@@ -259,6 +272,18 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown, Rules = unde
     options?: { readonly uncancellable?: boolean },
   ): RunScope<Result>
   /**
+   * Settles as the first of its members does, with that member's name and value. A member is one call of `run`, or a
+   * function that uses the `run` that it gets. The race cancels each losing function, step and child like a scope, puts
+   * back the signals that a function has taken, and waits for their `undo`s. A losing wait can be used again.
+   *
+   * @example
+   * const { name, value } = await run.race({ decided: run.signal('decided'), expired: run.sleep('3d') })
+   */
+  race<Members extends RaceMembers<WorkflowRun<Signals, never, Rules>>>(
+    this: void,
+    members: Members,
+  ): Promise<RaceWinner<Members>>
+  /**
    * Sends a signal to another run, exactly once. Resolves when that run has stored it, and rejects as `signal` of a
    * handle does.
    */
@@ -296,6 +321,8 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown, Rules = unde
   random(this: void): number
   /** A random UUID. Use it instead of `crypto.randomUUID()`, outside steps. It is not fit for secrets. */
   uuid(this: void): string
+  /** Whether it is time for `continueAsNew`: the history has 10,000 steps, sleeps, signals and children, or 8 MiB. */
+  shouldContinueAsNew(this: void): boolean
   /**
    * Return the result of this call to begin the run again with a fresh history and the present version. It keeps its id
    * and its unread signals. Earlier steps are not undone any more. The schema gets `input`, as it gets that of a start.

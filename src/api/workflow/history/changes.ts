@@ -8,16 +8,16 @@ import type { RunState } from '../definition/handle.ts'
 import { DEFAULT_KEEP_MS, UNSTARTED_KEEP_MS } from '../definition/limits.ts'
 import type { Draft } from './draft.ts'
 import { type Head, hasEnded, NONE, type Parent, type Unread } from './head.ts'
-import { CANCELS, KILLS, RUN_TICKET } from './history.ts'
+import { RUN_TICKET } from './history.ts'
 import { alarmDelay, type Ticket } from './mail.ts'
-import type { HistoryRecord } from './record.ts'
+import { type HistoryRecord, recordsOf } from './record.ts'
 import type { RunValues } from './values.ts'
 
 /** The most names in `Head.unread`. The signals of further names count under `OTHER_NAMES`. */
 const UNREAD_NAMES = 8
 const OTHER_NAMES = '…'
 
-/** The value of a `spawn`. */
+/** The `child` of a `spawn`. */
 export interface Child {
   readonly workflow: string
   readonly id: string
@@ -68,7 +68,7 @@ export function cancelIfLate(draft: Draft, values: RunValues, at: WallMillis = d
   const { head, workflow, id } = draft
   if (head === undefined || hasEnded(head) || head.timeout === 0 || at < head.startedAt + head.timeout) return false
   const message = `run '${id}' of workflow '${workflow}' did not end within its \`timeout\` of ${head.timeout} ms`
-  return draft.add({ type: 'cancel', value: values.encodeError(new TroupeError('TIMEOUT', message)) })
+  return draft.add({ type: 'cancel', error: values.encodeError(new TroupeError('TIMEOUT', message)) })
 }
 
 /** Adds up counts of unread signals. */
@@ -81,8 +81,8 @@ export function unreadOf(counts: Iterable<Unread[number]>): Unread {
   return [...sums]
 }
 
-export function watchersOf({ history, records }: Draft): HistoryRecord[] {
-  return history.records.concat(records).filter(({ type }) => type === 'watcher')
+export function watchersOf({ history, records }: Draft): HistoryRecord<'watcher'>[] {
+  return recordsOf(history.records.concat(records), 'watcher')
 }
 
 /** Sends the message that wakes the run at this time. */
@@ -96,22 +96,21 @@ export function ask(draft: Draft, name: string, gates: readonly string[], values
   const position = draft.history.records.length + draft.records.length + (draft.head?.noted ?? 0)
   const ticket: Ticket = { run: draft.id, id: `${draft.head?.nonce.toString(36)} ${position}`, name, gates }
   if (draft.history.tickets.has(name)) return
-  const number = name === RUN_TICKET ? 0 : position
-  draft.add({ type: 'ask', subject: name, number, value: values.encodeOwn(ticket) })
+  draft.add({ type: 'ask', call: name, id: name === RUN_TICKET ? 0 : position, ticket: values.encodeOwn(ticket) })
   draft.post(gates[0] ?? '', { type: 'enter', ticket })
 }
 
 /** Gives a place back. A permit that comes after this is refused, and its gates learn that from its message. */
 export function release(draft: Draft, name: string, values: RunValues): void {
   const asked = draft.history.tickets.get(name)
-  if (asked === undefined || !draft.add({ type: 'release', subject: name, number: asked.number })) return
-  const { id, gates } = values.decode(asked.value) as Ticket
+  if (asked === undefined || !draft.add({ type: 'release', call: name, id: asked.id })) return
+  const { id, gates } = values.decode(asked.ticket) as Ticket
   for (const gate of gates) draft.post(gate, { type: 'leave', ticket: id })
 }
 
-export function stopChild(draft: Draft, spawn: HistoryRecord, isKill: boolean, values: RunValues): void {
-  if (!draft.add({ type: 'release', subject: spawn.subject, number: isKill ? KILLS : CANCELS })) return
-  const { workflow, id } = values.decode(spawn.value) as Child
+export function stopChild(draft: Draft, spawn: HistoryRecord<'spawn'>, isKill: boolean, values: RunValues): void {
+  if (!draft.add({ type: isKill ? 'killChild' : 'cancelChild', call: spawn.call })) return
+  const { workflow, id } = values.decode(spawn.child) as Child
   const mail = { type: isKill ? 'kill' : 'cancel', number: 0, by: draft.head?.nonce ?? 0 } as const
   draft.letters.push({ workflow, key: id, mail })
 }
@@ -147,12 +146,12 @@ export function finish(draft: Draft, { state, value }: End, values: RunValues): 
   if (!tidy(draft, state === 'killed', values)) return
   const isDone = state === 'completed'
   release(draft, RUN_TICKET, values)
-  draft.add({ type: 'end', subject: state, value })
+  draft.add({ type: 'end', state, value })
   draft.change({ state, waitsFor: [], alarm: 0, notes: NONE, error: isDone ? NO_BYTES : values.summaryOf(value) })
   if (draft.head?.version === 0) draft.change({ keep: draft.head.keep > 0 ? UNSTARTED_KEEP_MS : DEFAULT_KEEP_MS })
   // One commit could not hold a large result for each watcher.
-  for (const { subject } of watchersOf(draft))
-    draft.post(draft.id, { type: 'start', input: NO_BYTES, parent: JSON.parse(subject) as Parent, isReport: true })
+  for (const { parent } of watchersOf(draft))
+    draft.post(draft.id, { type: 'start', input: NO_BYTES, parent: JSON.parse(parent) as Parent, isReport: true })
   const parent = draft.head?.parent
   if (parent !== undefined)
     draft.letters.push({ workflow: parent.workflow, key: parent.id, mail: { type: 'outcome', parent, isDone, value } })

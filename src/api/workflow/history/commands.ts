@@ -1,5 +1,6 @@
 /** Carries out commands on the log of a run: in the program that executes it, or in any other while there is none. */
 
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { WallMillis } from '../../../base/time.ts'
@@ -9,7 +10,7 @@ import type { Draft } from './draft.ts'
 import { type Head, hasEnded, NONE, type Parent } from './head.ts'
 import { relabelled } from './labels.ts'
 import type { Command, Order, SentSignal, Start, Ticket } from './mail.ts'
-import type { NewRecord } from './record.ts'
+import type { NewRecord, RecordKey } from './record.ts'
 import type { Change } from './run-log.ts'
 import type { RunStore } from './store.ts'
 import { fingerprintOf } from './values.ts'
@@ -84,11 +85,11 @@ function start(command: Start, draft: Draft, store: RunStore): boolean {
 function hasInput({ input, givenHash, isAdopted }: Start, head: Head, draft: Draft, { values }: RunStore): boolean {
   if (isAdopted === true || head.givenHash === givenHash || head.inputHash === fingerprintOf(input)) return true
   const first = draft.history.records[0] ?? draft.records[0]
-  return first !== undefined && head.inputHash === fingerprintOf(first.value) && values.isSame(first.value, input)
+  return first?.type === 'start' && head.inputHash === fingerprintOf(first.value) && values.isSame(first.value, input)
 }
 
 function watch(parent: Parent, draft: Draft, store: RunStore): boolean {
-  const record = { type: 'watcher', subject: JSON.stringify(parent) } as const
+  const record = { type: 'watcher', parent: JSON.stringify(parent) } as const
   if (draft.has(record) || watchersOf(draft).length < WATCHERS_LIMIT) return draft.add(record)
   throw new TroupeError(
     'TOO_LARGE',
@@ -96,8 +97,8 @@ function watch(parent: Parent, draft: Draft, store: RunStore): boolean {
   )
 }
 
-export function signalRecord({ name, value, number }: SentSignal, sentAt?: WallMillis): NewRecord {
-  return { type: 'signal', subject: name, number, value, began: sentAt === undefined ? 0 : -sentAt }
+export function signalRecord({ name, value, number }: SentSignal, sentAt?: WallMillis): NewRecord<'signal'> {
+  return { type: 'signal', name, id: number, value, sentAt }
 }
 
 function signal(sent: SentSignal, draft: Draft, store: RunStore, sentAt?: WallMillis): boolean {
@@ -111,7 +112,7 @@ function signal(sent: SentSignal, draft: Draft, store: RunStore, sentAt?: WallMi
 }
 
 /** Throws unless the history can take this signal or update. */
-export function checkRoom(record: NewRecord, head: Head, { id, history }: Draft, store: RunStore): void {
+export function checkRoom(record: RecordKey, head: Head, { id, history }: Draft, store: RunStore): void {
   if (hasEnded(head)) throw tooLate(record, store.nameOf(id), head)
   if (history.fullness < 1) return
   throw new TroupeError(
@@ -120,7 +121,7 @@ export function checkRoom(record: NewRecord, head: Head, { id, history }: Draft,
   )
 }
 
-export function tooLate({ type, subject }: NewRecord, name: string, { state }: Head): TroupeError {
+export function tooLate({ type, name: subject }: RecordKey, name: string, { state }: Head): TroupeError {
   const message = `${name} is ${hasEnded({ state }) ? state : 'ending'}, and takes no ${type} '${subject}' any more`
   return new TroupeError('CONFLICT', message, { details: { state } })
 }
@@ -131,18 +132,18 @@ function outcome(
   draft: Draft,
   store: RunStore,
 ): boolean {
-  const subject = parent.call
-  const at = sentAt ?? draft.now
-  cancelIfLate(draft, store.values, at)
-  if (draft.history.fullness < 1) return draft.add({ type: isDone ? 'done' : 'failed', subject, value, began: -at })
+  const base = { call: parent.call, attempt: 0, sentAt: sentAt ?? draft.now }
+  cancelIfLate(draft, store.values, base.sentAt)
+  if (draft.history.fullness < 1)
+    return draft.add(isDone ? { ...base, type: 'done', value } : { ...base, type: 'failed', error: value })
   const error = new TroupeError('TOO_LARGE', 'the child has ended, but the history of its parent is full')
-  return draft.add({ type: 'failed', subject, value: store.values.encodeError(error) })
+  return draft.add({ ...base, type: 'failed', error: store.values.encodeError(error) })
 }
 
 function permit({ id, name }: Ticket, draft: Draft, store: RunStore): boolean {
   const asked = draft.history.tickets.get(name)
-  if (asked === undefined || (store.values.decode(asked.value) as Ticket).id !== id) return false
-  draft.add({ type: 'permit', subject: name, number: asked.number })
+  if (asked === undefined || (store.values.decode(asked.ticket) as Ticket).id !== id) return false
+  draft.add({ type: 'permit', call: name, id: asked.id })
   return true
 }
 
@@ -150,7 +151,8 @@ function order({ type, number, by }: Order, head: Head, draft: Draft, store: Run
   if (by !== undefined && by !== head.parent?.nonce) return false
   if (type === 'cancel') {
     // The next owner of the shard would not look at a stuck run.
-    if (!hasEnded(head) && draft.add({ type }) && head.state === 'stuck') draft.change({ state: 'waiting' })
+    if (!hasEnded(head) && draft.add({ type, error: NO_BYTES }) && head.state === 'stuck')
+      draft.change({ state: 'waiting' })
     return draft.has({ type })
   }
   if (type === 'kill') {
@@ -158,7 +160,7 @@ function order({ type, number, by }: Order, head: Head, draft: Draft, store: Run
     if (!hasEnded(head)) finish(draft, { state: 'killed', value }, store.values)
     return head.state === 'killed' || !hasEnded(head)
   }
-  if ((head.state === 'paused' || head.state === 'stuck') && draft.add({ type, number }))
+  if ((head.state === 'paused' || head.state === 'stuck') && draft.add({ type, id: number }))
     draft.change({ state: 'waiting' })
-  return draft.has({ type, number })
+  return draft.has({ type, id: number })
 }

@@ -2,10 +2,19 @@
 
 import type { WallMillis } from '../../../base/time.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
+import { entrySize, sizeOf } from './codec.ts'
 import { copyOf, type Head, NONE } from './head.ts'
 import { RunHistory } from './history.ts'
 import type { Letter } from './mail.ts'
-import { type HistoryRecord, identityOf, type NewRecord, recordOf, sizeOf } from './record.ts'
+import {
+  type HistoryRecord,
+  identityOf,
+  type NewRecord,
+  type Note,
+  type RecordKey,
+  recordOf,
+  type StreamEntry,
+} from './record.ts'
 
 /** A commit takes no further changes from these sizes on. A transaction has at most 1,023 effects. */
 const MOST_RECORDS = 300
@@ -25,7 +34,7 @@ export class Draft {
   history: RunHistory
   records: HistoryRecord[] = []
   /** The next entries of the stream. */
-  entries: readonly HistoryRecord[] = NONE
+  entries: readonly StreamEntry[] = NONE
   readonly letters: Letter[] = []
   /** The writes and messages of a step. */
   effects: readonly TransactionEffect[] = []
@@ -46,8 +55,8 @@ export class Draft {
     return this.records.length >= MOST_RECORDS || this.#bytes >= MOST_BYTES
   }
 
-  has(record: NewRecord): boolean {
-    return this.history.has(record) || this.#identities?.has(identityOf(record)) === true
+  has(key: RecordKey): boolean {
+    return this.history.has(key) || this.#identities?.has(identityOf(key)) === true
   }
 
   /** Adds a record. Returns false if the run has it already. */
@@ -58,18 +67,16 @@ export class Draft {
     this.#identities.add(identityOf(added))
     this.#bytes += sizeOf(added)
     const { notes = NONE } = this.head ?? {}
-    const isEnd = ({ type, subject }: HistoryRecord): boolean =>
-      (type === 'done' || type === 'failed') && subject === added.subject
-    if (this.history.isNote(added) && !this.records.some(isEnd)) this.#note(added)
+    if (this.history.isNote(added) && !this.records.some((other) => endedBy(other) === added.call)) this.#note(added)
     else this.records.push(added)
-    if (notes.length > 0 && isEnd(added))
-      this.change({ notes: notes.filter(({ subject }) => subject !== added.subject) })
+    const ended = notes.length > 0 && endedBy(added)
+    if (ended) this.change({ notes: notes.filter(({ call }) => call !== ended) })
     return true
   }
 
-  #note(note: HistoryRecord): void {
+  #note(note: Note): void {
     const { notes: former = NONE, noted = 0 } = this.head ?? {}
-    const isOfStep = ({ subject }: HistoryRecord): boolean => subject === note.subject
+    const isOfStep = ({ call }: Note): boolean => call === note.call
     const notes = [...former.filter((other) => !isOfStep(other) || other.type !== note.type), note]
     const hasRoom = notes.reduce((sum, each) => sum + sizeOf(each), 0) <= MOST_NOTE_BYTES
     if (!hasRoom) this.records.push(...notes.filter(isOfStep))
@@ -77,9 +84,9 @@ export class Draft {
   }
 
   /** Appends entries to the stream of the run. */
-  stream(entries: readonly HistoryRecord[]): void {
+  stream(entries: readonly StreamEntry[]): void {
     this.entries = this.entries.concat(entries)
-    for (const entry of entries) this.#bytes += sizeOf(entry)
+    for (const entry of entries) this.#bytes += entrySize(entry)
   }
 
   change(changes: Partial<Head>): void {
@@ -105,4 +112,9 @@ export class Draft {
     this.letters.push(letter)
     this.#bytes += value.length / LETTER_FACTOR
   }
+}
+
+/** Returns the call that a record ends. */
+function endedBy(record: HistoryRecord): string | undefined {
+  return record.type === 'done' || record.type === 'failed' ? record.call : undefined
 }

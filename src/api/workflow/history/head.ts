@@ -5,8 +5,9 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { lossOf } from '../../../base/value/lost-value.ts'
 import type { RunState } from '../definition/handle.ts'
+import { readRecords, rowOf, writeRow } from './codec.ts'
 import type { Label } from './labels.ts'
-import { type HistoryRecord, readRecords, writeRecord } from './record.ts'
+import type { Note } from './record.ts'
 
 /** The position in this list is the stored number of a state. */
 export const RUN_STATES: readonly RunState[] = [
@@ -40,7 +41,6 @@ export interface PagedLog {
   readonly tail: Uint8Array
 }
 
-/** The stream of a run. The number of each record is its offset. */
 export interface Stream extends PagedLog {
   readonly length: number
   readonly bytes: number
@@ -89,7 +89,7 @@ export interface Head {
   readonly labels: readonly Label[]
   readonly stream: Stream | undefined
   /** Records of unfinished steps, which the next one of their type replaces. The code never sees their order. */
-  readonly notes: readonly HistoryRecord[]
+  readonly notes: readonly Note[]
   /** How many notes the run has had. */
   readonly noted: number
 }
@@ -171,7 +171,7 @@ function writeAdditions({ timeout, givenHash, noted, unread, labels, stream, not
     for (const number of [stream.nonce, stream.pages, stream.length, stream.bytes]) writer.f64(number)
     writer.blob(stream.tail)
   }
-  for (const note of notes) writeRecord(writer, note)
+  for (const note of notes) writeRow(writer, rowOf(note))
 }
 
 function readStream(reader: ByteReader): Stream {
@@ -219,7 +219,7 @@ export function decodeHead(bytes: Uint8Array): Head {
     unread: list(() => [reader.text(), reader.u32()]),
     labels: list(() => ({ name: reader.text(), value: reader.text(), salt: reader.u32() })),
     stream: has() && reader.u8() === 1 ? readStream(reader) : undefined,
-    notes: has() ? readRecords(reader.raw(reader.remaining - 4)) : NONE,
+    notes: has() ? (readRecords(reader.raw(reader.remaining - 4)) as Note[]) : NONE,
   }
 }
 

@@ -2,32 +2,30 @@
 
 import type { WallMillis } from '../../../base/time.ts'
 import { HISTORY_LIMIT_BYTES, KEPT_ATTEMPTS, STEPS_LIMIT } from '../definition/limits.ts'
+import { sizeOf, unnamedRulesOf } from './codec.ts'
 import { NONE } from './head.ts'
-import { type HistoryRecord, identityOf, isOutcome, type NewRecord, sizeOf } from './record.ts'
+import { type HistoryRecord, identityOf, isOutcome, type Note, type RecordKey, type RecordType } from './record.ts'
 
 /** The name of the ticket with which a run begins. That of a step has the key of its call. */
 export const RUN_TICKET = 'run'
-/** The number of the `release` that cancels a child, and of the one that kills it. */
-export const CANCELS = 0
-export const KILLS = 1
 
 export class RunHistory {
   readonly records: HistoryRecord[] = []
   /** The `ask` of each ticket that is not released. */
-  readonly tickets: Map<string, HistoryRecord> = new Map()
+  readonly tickets: Map<string, HistoryRecord<'ask'>> = new Map()
   /** The `spawn` of each child that has not ended. */
-  readonly children: Map<string, HistoryRecord> = new Map()
+  readonly children: Map<string, HistoryRecord<'spawn'>> = new Map()
+  /** The waits that have taken a signal, by its id. There are several if a wait has put it back. */
+  readonly takers: Map<number, string[]> = new Map()
   /** How many steps, sleeps, signals and children the history has. */
   steps = 0
   bytes = 0
   hasSignals = false
-  /** How many records the history had when version 0.3.0 last executed the run. */
-  formerLength = 0
   /** See `Head.notes`. */
-  notes: readonly HistoryRecord[] = NONE
+  notes: readonly Note[] = NONE
   readonly #byIdentity = new Map<string, HistoryRecord>()
-  /** The latest `retry`, `beat` and `wrote` of each unfinished step, and the other notes, by subject and type. */
-  readonly #latest = new Map<string, Map<HistoryRecord['type'], HistoryRecord>>()
+  /** The latest `retry`, `beat` and `wrote` of each unfinished step, and the other notes, by call and type. */
+  readonly #latest = new Map<string, Map<RecordType, Note>>()
   #recoveredAt: readonly WallMillis[] = NONE
 
   /** The share of its limits that the history has used. */
@@ -40,49 +38,56 @@ export class RunHistory {
     return this.#recoveredAt.length
   }
 
-  has(record: NewRecord): boolean {
-    if (this.#byIdentity.has(identityOf(record))) return true
-    const { type, subject = '', number = 0 } = record
-    if (isOutcome(record)) return number <= (this.latest('retry', subject)?.number ?? -1)
-    return this.latest(type, subject)?.number === number
+  /** The version of the run's rules. Ask only once a program has taken the run. */
+  get rules(): number {
+    return this.find({ type: 'rules' })?.version ?? unnamedRulesOf(this.records)
   }
 
-  /** Returns the record with the identity of this one. */
-  find(record: NewRecord): HistoryRecord | undefined {
-    return this.#byIdentity.get(identityOf(record))
+  has(key: RecordKey): boolean {
+    if (this.#byIdentity.has(identityOf(key))) return true
+    const { type, call = '', id, attempt = 0 } = key
+    if (isOutcome(key)) return attempt <= (this.latest('retry', call)?.attempt ?? -1)
+    const note = this.#latest.get(call)?.get(type)
+    return note !== undefined && 'id' in note && note.id === id
   }
 
-  latest(type: HistoryRecord['type'], subject: string): HistoryRecord | undefined {
-    return this.#latest.get(subject)?.get(type)
+  /** Returns the record with this identity. An outcome may have another type. */
+  find<Type extends RecordType>(key: RecordKey<Type>): HistoryRecord<Type> | undefined {
+    return this.#byIdentity.get(identityOf(key)) as HistoryRecord<Type> | undefined
+  }
+
+  latest<Type extends Note['type']>(type: Type, call: string): HistoryRecord<Type> | undefined {
+    return this.#latest.get(call)?.get(type) as HistoryRecord<Type> | undefined
   }
 
   /** Whether a record of an unfinished step replaces the last one of its type, so that the step needs constant room. */
-  isNote({ type, subject }: HistoryRecord): boolean {
+  isNote(record: HistoryRecord): record is Note {
+    const { type } = record
     if (type === 'beat' || type === 'wrote') return true
     const isOfAttempt = type === 'retry' || type === 'ask' || type === 'permit' || type === 'release'
-    return isOfAttempt && (this.latest('retry', subject)?.number ?? 0) >= KEPT_ATTEMPTS
+    return isOfAttempt && (this.latest('retry', record.call)?.attempt ?? 0) >= KEPT_ATTEMPTS
   }
 
   add(record: HistoryRecord): void {
-    const { type, subject } = record
+    const { type } = record
     this.records.push(record)
     this.#byIdentity.set(identityOf(record), record)
     this.bytes += sizeOf(record)
     this.hasSignals ||= type === 'signal'
-    if (record.isFormer && isOutcome(record)) this.formerLength = this.records.length
     if (isCounted(record)) this.steps++
     if (type === 'recovered') this.#recoveredAt = [...this.#recoveredAt, record.at]
     else if (type === 'resume' || type === 'cancel' || isOutcome(record)) this.#recoveredAt = NONE
     if (type === 'retry' || type === 'beat' || type === 'wrote') this.#replace(record)
-    else if (type === 'spawn') this.children.set(subject, record)
+    else if (type === 'spawn') this.children.set(record.call, record)
+    else if (type === 'took') this.takers.set(record.id, [...(this.takers.get(record.id) ?? []), record.call])
     else if (isOutcome(record)) {
-      this.children.delete(subject)
-      this.#latest.delete(subject)
+      this.children.delete(record.call)
+      this.#latest.delete(record.call)
     } else this.#followTicket(record)
   }
 
   /** Takes the notes of the head, after the records of the same commit. */
-  note(notes: readonly HistoryRecord[]): void {
+  note(notes: readonly Note[]): void {
     if (notes === this.notes) return
     this.notes = notes
     for (const note of notes) {
@@ -93,18 +98,17 @@ export class RunHistory {
     }
   }
 
-  #replace(record: HistoryRecord): void {
-    const ofStep = this.#latest.get(record.subject) ?? new Map<HistoryRecord['type'], HistoryRecord>()
-    this.#latest.set(record.subject, ofStep.set(record.type, record))
+  #replace(note: Note): void {
+    this.#latest.set(note.call, (this.#latest.get(note.call) ?? new Map<RecordType, Note>()).set(note.type, note))
   }
 
   #followTicket(record: HistoryRecord): void {
-    if (record.type === 'ask') this.tickets.set(record.subject, record)
-    else if (record.type === 'release') this.tickets.delete(record.subject)
+    if (record.type === 'ask') this.tickets.set(record.call, record)
+    else if (record.type === 'release') this.tickets.delete(record.call)
   }
 }
 
 /** Whether users count the record as a step. */
-export function isCounted({ type }: NewRecord): boolean {
+export function isCounted({ type }: RecordKey): boolean {
   return type === 'done' || type === 'failed' || type === 'signal' || type === 'update'
 }

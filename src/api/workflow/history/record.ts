@@ -1,96 +1,118 @@
-/** The records of a run's history, and their stored form. */
+/** The records of a run's history, and the entries of its stream. */
 
-import { ByteReader, type ByteWriter, malformed, NO_BYTES } from '../../../base/binary/bytes.ts'
 import type { WallMillis } from '../../../base/time.ts'
-import type { RunEvent } from '../definition/handle.ts'
-
-/**
- * The position in this list is the stored number of a type. `ask`, `permit` and `release` concern places and children.
- * `seen` stands for a signal of the history before this one.
- */
-const TYPES = [
-  'start',
-  'done',
-  'retry',
-  'failed',
-  'spawn',
-  'signal',
-  'cancel',
-  'resume',
-  'recovered',
-  'end',
-  'ask',
-  'permit',
-  'release',
-  'seen',
-] as const
-
-/**
- * These types are stored as a `release` whose subject begins with a zero and the type. Version 0.3.0 ignores such a
- * record, so both versions can execute a run during an upgrade.
- */
-type LaterType =
-  /** The deadline of a wait, in `began`. */
-  | 'wait'
-  /** A request of a caller, and its answer with the same number. The answer has `began: 1` if it is an error. */
-  | 'update'
-  | 'answer'
-  /** A signal that the loser of a race has taken in an earlier history. People see it, and the code does not. */
-  | 'taken'
-  /** A signal for another run is on its way. */
-  | 'sent'
-  /** In a fork: a child of the origin, and the end of the copied records. */
-  | 'adopt'
-  | 'fork'
-  /** Another run waits for the result of this one. */
-  | 'watcher'
-  /** The checkpoint of a step, and its latest write to the stream. */
-  | 'beat'
-  | 'wrote'
+import type { RunEvent, RunState } from '../definition/handle.ts'
 
 export type CallKind = NonNullable<RunEvent['kind']>
 
-export interface HistoryRecord {
-  readonly type: (typeof TYPES)[number] | LaterType
-  /** The key of a call (see {@link callKey}), the name of a signal, or the name of a ticket. */
-  readonly subject: string
-  /** The number of an attempt, or the random id of a command. */
-  readonly number: number
-  readonly at: WallMillis
-  /** When the attempt or the wait began. A record that has come by mail has the time of its message, negated. */
-  readonly began: WallMillis
-  /** When the next attempt follows a `retry`. */
-  readonly until: WallMillis
-  readonly value: Uint8Array
-  /** Whether version 0.3.0 has written the record. A replay then treats it as that version did. */
-  readonly isFormer: boolean
+/** The version of the rules for new runs. The rules decide which wait gets a signal. Version 0.5.0 has introduced these. */
+export const RULES_VERSION = 5
+
+/** `call` is the key of a call: see {@link callKey}. In a ticket, it may also be `RUN_TICKET`. */
+type OfCall = { call: string }
+/** `id` tells a command from all others, but not from its own repeats. */
+type OfRequest = { name: string; id: number }
+/** `sentAt` is the time of the message that has brought the record, which counts for deadlines. */
+type Mailed = { sentAt?: WallMillis | undefined }
+/** Only steps have attempts: the number is 0 for other calls. */
+type Outcome = OfCall & Mailed & { attempt: number; began?: WallMillis }
+
+/** The fields of each type of record. Values and errors are encoded. */
+interface Fields {
+  start: { value: Uint8Array }
+  rules: { version: number }
+  done: Outcome & { value: Uint8Array }
+  retry: Outcome & { error: Uint8Array; nextAt: WallMillis }
+  failed: Outcome & { error: Uint8Array }
+  wait: OfCall & { deadline: WallMillis }
+  signal: OfRequest & Mailed & { value: Uint8Array }
+  /** A wait has taken the signal with this id. */
+  took: OfCall & { id: number }
+  /** A signal that the loser of a race has taken in an earlier history. People see it, and the code does not. */
+  taken: Fields['signal']
+  /** Stands for a signal or an update of an earlier history. */
+  seen: OfRequest & Mailed & { cameAt?: WallMillis }
+  update: OfRequest & { value: Uint8Array }
+  answer: OfRequest & { value: Uint8Array; isError: boolean }
+  spawn: OfCall & { child: Uint8Array }
+  /** In a fork: a child of the origin. */
+  adopt: Fields['spawn']
+  cancelChild: OfCall
+  killChild: OfCall
+  /** A signal for another run is on its way. */
+  sent: OfCall
+  /** The request for a place within a limit, its grant and its end. */
+  ask: OfCall & { id: number; ticket: Uint8Array }
+  permit: OfCall & { id: number }
+  release: OfCall & { id: number }
+  /** The checkpoint of a step, and its latest write. `written` counts its values in the stream since the last repeat. */
+  beat: OfCall & { id: number; checkpoint: Uint8Array; written: number }
+  wrote: OfCall & { id: number; written: number }
+  /** Another run waits for the result of this one. `parent` is JSON. */
+  watcher: { parent: string }
+  /** Follows the records that a fork has copied. */
+  fork: { origin: Uint8Array }
+  /** With an error that is not empty, the run fails, as at the end of its `timeout`. */
+  cancel: { error: Uint8Array }
+  resume: { id: number }
+  recovered: { id: number }
+  end: { state: RunState; value: Uint8Array }
 }
+
+export type RecordType = keyof Fields
 
 /** A record before it gets its time. A signal that a fresh history takes over keeps its own. */
-export type NewRecord = Pick<HistoryRecord, 'type'> & Partial<Omit<HistoryRecord, 'isFormer'>>
+export type NewRecord<Type extends RecordType = RecordType> = {
+  [Each in Type]: Readonly<{ type: Each; at?: WallMillis } & Fields[Each]>
+}[Type]
 
-export function recordOf(record: NewRecord, now: WallMillis): HistoryRecord {
-  const { type, subject = '', number = 0, began = 0, until = 0, value = NO_BYTES } = record
-  return { type, subject, number, at: Math.min(now, record.at ?? now), began, until, value, isFormer: false }
+/** `isFormer` says that version 0.3.0 has written the record. Only the frozen rules ask for that. */
+type Stamp = Readonly<{ at: WallMillis; isFormer: boolean }>
+export type HistoryRecord<Type extends RecordType = RecordType> = NewRecord<Type> & Stamp
+
+export type OutcomeType = 'done' | 'retry' | 'failed'
+/** The records of a step that may replace each other: see `Head.notes`. */
+export type Note = HistoryRecord<'retry' | 'ask' | 'permit' | 'release' | 'beat' | 'wrote'>
+
+/** The fields by which a history finds a record. */
+export type RecordKey<Type extends RecordType = RecordType> = Readonly<
+  { type: Type } & Partial<OfCall & OfRequest & { attempt: number; parent: string }>
+>
+
+/** A `repeat` voids the earlier values of its call. Its `value` is empty, or the failure that has ended the step. */
+export interface StreamEntry {
+  readonly type: 'value' | 'repeat'
+  readonly call: string
+  /** Tells the call from those of the run's other histories. */
+  readonly nonce: number
+  readonly value: Uint8Array
 }
 
-export function isOutcome({ type }: NewRecord): boolean {
-  return type === 'done' || type === 'retry' || type === 'failed'
+export function recordOf<Given extends NewRecord>(record: Given, now: WallMillis): Given & Stamp {
+  return Object.assign({}, record, { at: Math.min(now, record.at ?? now), isFormer: false })
 }
 
-export function isMailed({ began }: HistoryRecord): boolean {
-  return began < 0
+export function recordsOf<Type extends RecordType>(
+  records: readonly HistoryRecord[],
+  ...types: Type[]
+): HistoryRecord<Type>[] {
+  return records.filter(({ type }) => types.includes(type as Type)) as never
+}
+
+export function isOutcome<Given extends RecordKey>(record: Given): record is Given & { type: OutcomeType } {
+  return record.type === 'done' || record.type === 'retry' || record.type === 'failed'
 }
 
 /** Whether the record only notes something that the code has done, and never continues it. */
 export function isInert({ type }: NewRecord): boolean {
-  return type === 'wait' || type === 'answer'
+  return type === 'wait' || type === 'answer' || type === 'took' || type === 'rules'
 }
 
 /** A history has each identity once, so a write that is repeated changes nothing. An attempt has only one outcome. */
-export function identityOf(record: NewRecord): string {
+export function identityOf(record: RecordKey): string {
   const type = record.type === 'seen' ? 'signal' : record.type
-  return `${isOutcome(record) ? 'outcome' : type} ${record.number ?? 0} ${record.subject ?? ''}`
+  const subject = record.call ?? record.name ?? record.parent ?? ''
+  return `${isOutcome(record) ? 'outcome' : type} ${record.id ?? record.attempt ?? 0} ${subject}`
 }
 
 /** Names a call of the code by its name, and by how often the code has used that name. */
@@ -112,51 +134,4 @@ export function parseCall(key: string): { readonly kind: CallKind; readonly coun
 export function callTitle(key: string): string {
   const { kind, count, name } = parseCall(key)
   return `${kind}${name === '' ? '' : ` '${name}'`}${count === 1 ? '' : ` #${count}`}`
-}
-
-/** `[type u8, subject text, number u53, at f64, began f64, until f64 (only a retry), value blob]` */
-export function writeRecord(writer: ByteWriter, record: HistoryRecord): void {
-  const number = (TYPES as readonly string[]).indexOf(record.type)
-  writer.u8(number < 0 ? TYPES.indexOf('release') : number)
-  writer.text(number < 0 ? `\0${record.type} ${record.subject}` : record.subject)
-  writer.u53(record.number)
-  writer.f64(record.at)
-  writer.f64(number < 0 || record.isFormer ? record.began : marked(record.began))
-  if (record.type === 'retry') writer.f64(record.until)
-  writer.blob(record.value)
-}
-
-export function readRecords(bytes: Uint8Array): HistoryRecord[] {
-  const reader = new ByteReader(bytes)
-  const records: HistoryRecord[] = []
-  while (reader.remaining > 0) {
-    const type = TYPES[reader.u8()]
-    if (type === undefined) throw malformed('the history of a run has a record of an unknown type')
-    const [subject, number, at, began] = [reader.text(), reader.u53(), reader.f64(), reader.f64()]
-    const until = type === 'retry' ? reader.f64() : 0
-    const isFormer = !Object.is(began, marked(Math.floor(began)))
-    const record = { type, subject, number, at, began: Math.floor(began) + 0, until, value: reader.blob(), isFormer }
-    records.push(type === 'release' && subject.startsWith('\0') ? withLaterType({ ...record, began }) : record)
-  }
-  return records
-}
-
-/** Marks a whole number in a way that version 0.3.0 neither writes nor minds. */
-function marked(began: number): number {
-  return began === 0 ? -0 : began + 0.5
-}
-
-function withLaterType(record: HistoryRecord): HistoryRecord {
-  const end = record.subject.indexOf(' ')
-  return {
-    ...record,
-    isFormer: false,
-    type: record.subject.slice(1, end) as LaterType,
-    subject: record.subject.slice(end + 1),
-  }
-}
-
-/** About the stored size of a record. */
-export function sizeOf({ subject, value }: HistoryRecord): number {
-  return 48 + subject.length + value.length
 }

@@ -9,7 +9,7 @@ import { isOutage, isTransient, retryDelay } from '../../../call/retry.ts'
 import type { CallOptions, Revision, TransactionEffect } from '../../../contract/contract.ts'
 import { isKeyConflict } from '../../message/settlement.ts'
 import { Draft } from './draft.ts'
-import type { Head } from './head.ts'
+import { type Head, hasEnded } from './head.ts'
 import { RunHistory } from './history.ts'
 import { NOT_STORED, type RunStore, type StoredHead } from './store.ts'
 
@@ -134,6 +134,9 @@ export class RunLog {
     const draft = new Draft(this, Math.floor(engineClock.wallTime()))
     this.#plan(draft, taken)
     if (draft.head === undefined || (draft.head === former.head && draft.records.length === 0)) return true
+    // Once this version adds records to a run of an earlier one, they no longer show which version has begun it.
+    if (draft.head.version > 0 && draft.records.length > 0 && !hasEnded(draft.head))
+      draft.add({ type: 'rules', version: draft.history.rules })
     const { effects, head, bytes } = this.#store.seal(former, draft, draft.head, shards)
     try {
       this.#stored = { head, bytes, revision: await this.#writer.commit(this.id, effects) }

@@ -11,6 +11,7 @@ import type { EngineClock } from '../../data/engine-clock.ts'
 import { differences } from '../../entity/state/difference.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { End } from './changes.ts'
+import { entrySize, type Row, readRecords, rowOf, rowOfEntry, writeRow } from './codec.ts'
 import type { Draft } from './draft.ts'
 import {
   copyOf,
@@ -26,7 +27,7 @@ import {
 import { isCounted } from './history.ts'
 import { index } from './index-entry.ts'
 import { NO_COMMAND, PLACEMENT, Post } from './mail.ts'
-import { type HistoryRecord, readRecords, sizeOf, writeRecord } from './record.ts'
+import type { HistoryRecord, StreamEntry } from './record.ts'
 import { derived, RunValues } from './values.ts'
 
 /** The records leave the head for a page of their own from this size on, so that a step never costs more. */
@@ -117,19 +118,24 @@ export class RunStore {
   }
 
   async readRecords(id: string, head: Head, options: CallOptions, skipsDamage = false): Promise<HistoryRecord[]> {
-    const pages: HistoryRecord[][] = []
-    await eachPage(head, async (_, number) => {
-      pages[number] = await this.readPage(id, head, number, options).catch((error: unknown) => {
-        if (skipsDamage && isTroupeError(error, 'DATA_DAMAGED')) return []
+    return (await this.readPages(id, head, options, skipsDamage)).flatMap(readRecords)
+  }
+
+  /** Reads all rows of the history or the stream. */
+  async readPages(id: string, log: PagedLog, options: CallOptions, skipsDamage = false): Promise<Uint8Array[]> {
+    const pages: Uint8Array[] = []
+    await eachPage(log, async (_, number) => {
+      pages[number] = await this.readPage(id, log, number, options).catch((error: unknown) => {
+        if (skipsDamage && isTroupeError(error, 'DATA_DAMAGED')) return NO_BYTES
         throw error
       })
     })
-    return pages.flat().concat(readRecords(head.tail))
+    return [...pages, log.tail]
   }
 
-  /** Reads a page of the history or the stream. The tail counts as the last page. */
-  async readPage(id: string, log: PagedLog, number: number, options: CallOptions): Promise<HistoryRecord[]> {
-    if (number === log.pages) return readRecords(log.tail)
+  /** The tail counts as the last page. */
+  async readPage(id: string, log: PagedLog, number: number, options: CallOptions): Promise<Uint8Array> {
+    if (number === log.pages) return log.tail
     const { value } = await this.parts.driver.maps.get(PAGES, pageKey(log.nonce, number), options)
     if (value === undefined) {
       const message = `${this.nameOf(id)} lacks page ${number} of its history: restore a backup, or kill the run`
@@ -137,7 +143,7 @@ export class RunStore {
     }
     const loss = lossOf(value)
     if (loss !== undefined) throw loss
-    return readRecords(value.subarray(1))
+    return value.subarray(1)
   }
 
   /** Writes records as the pages of a run that does not exist yet, and may never exist. Resolves with their number. */
@@ -147,7 +153,7 @@ export class RunStore {
     records: readonly HistoryRecord[],
     options: CallOptions,
   ): Promise<number> {
-    const pages = chunksOf(NO_BYTES, records, new ByteWriter())
+    const pages = chunksOf(NO_BYTES, records.map(rowOf), new ByteWriter())
     const mail = { ...NO_COMMAND, fork: { nonce, pages: pages.length } }
     const sweep = this.#post.effectOf({ workflow: this.workflow, key: id, mail, delay: FORKING_MS })
     await this.parts.driver.transactions.commit({ map: this.map, key: id }, [sweep], options)
@@ -170,7 +176,8 @@ export class RunStore {
     const effects = [...draft.effects]
     const head = copyOf(changed)
     // The last record of a run stays in its head, where those who wait for the result read it.
-    if (draft.records.length > 0) append(head, chunksOf(head.tail, draft.records, this.#tail), effects, hasEnded(head))
+    if (draft.records.length > 0)
+      append(head, chunksOf(head.tail, draft.records.map(rowOf), this.#tail), effects, hasEnded(head))
     head.steps += draft.records.filter(isCounted).length
     if (draft.entries.length > 0) head.stream = extended(head, draft.entries, effects)
     index({ former: former.head, draft, shards, writer: this.#writer }, head, effects)
@@ -189,7 +196,7 @@ export class RunStore {
 
 /** Returns how a run has ended. */
 export function endOf({ state, tail }: Head): End {
-  return { state, value: readRecords(tail).at(-1)?.value ?? NO_BYTES }
+  return { state, value: readRecords(tail).findLast((record) => record.type === 'end')?.value ?? NO_BYTES }
 }
 
 function expire(draft: Draft, log: PagedLog | undefined, keep: Millis): void {
@@ -212,21 +219,21 @@ function append(
 }
 
 /** Returns the stream of a run with further entries. */
-function extended(head: Head, entries: readonly HistoryRecord[], effects: TransactionEffect[]): Stream {
+function extended(head: Head, entries: readonly StreamEntry[], effects: TransactionEffect[]): Stream {
   const stream = { nonce: derived(head.nonce, 'stream'), pages: 0, tail: NO_BYTES, length: 0, bytes: 0, ...head.stream }
-  const numbered = entries.map((entry) => ({ ...entry, number: stream.length++ }))
-  for (const entry of entries) stream.bytes += sizeOf(entry)
-  append(stream, chunksOf(stream.tail, numbered, new ByteWriter()), effects)
+  const rows = entries.map((entry) => rowOfEntry(entry, stream.length++))
+  for (const entry of entries) stream.bytes += entrySize(entry)
+  append(stream, chunksOf(stream.tail, rows, new ByteWriter()), effects)
   return stream
 }
 
-/** Encodes records behind `tail`, in parts that each fit into one value. The last part is a view of the writer. */
-function chunksOf(tail: Uint8Array, records: readonly HistoryRecord[], writer: ByteWriter): Uint8Array[] {
+/** Encodes rows behind `tail`, in parts that each fit into one value. The last part is a view of the writer. */
+function chunksOf(tail: Uint8Array, rows: readonly Row[], writer: ByteWriter): Uint8Array[] {
   const chunks: Uint8Array[] = []
   writer.raw(tail)
-  for (const record of records) {
+  for (const row of rows) {
     if (writer.length >= CHUNK_BYTES) chunks.push(writer.copy())
-    writeRecord(writer, record)
+    writeRow(writer, row)
   }
   chunks.push(writer.lend())
   return chunks

@@ -7,9 +7,9 @@ import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { RunHistory } from '../history/history.ts'
 import type { SentSignal } from '../history/mail.ts'
-import { enter, needsBreak, type RunHost, settled, takeBreak } from '../run/host.ts'
-import { Replay } from '../run/replay.ts'
-import { answerOf, noAnswer, type RequestKind } from '../run/requests.ts'
+import type { Replay } from '../replay/replay.ts'
+import { noAnswer, type RequestKind } from '../replay/requests.ts'
+import { enter, needsBreak, type RunHost, replayFor, takeBreak } from '../run/host.ts'
 
 export interface Asked extends SentSignal {
   readonly type: RequestKind
@@ -19,17 +19,19 @@ export interface Asked extends SentSignal {
 export type Question = Asked | { readonly type: 'entry'; readonly offset: number }
 
 /**
- * Adds an update that the code accepts. Returns a refusal of the application, or `'later'` while the history is replaced.
+ * Adds an update that the code accepts. Returns a refusal of the application, or `'later'` while the run is queued or
+ * its history is replaced.
  *
  * @param replay the code of the run, which has seen all records; undefined if it is not in memory
  */
 export function offerUpdate(host: RunHost, asked: Asked, draft: Draft, replay?: Replay): End | 'later' | undefined {
   const { store } = host
   const { head, id } = draft
-  const record = { type: 'update', subject: asked.name, number: asked.number } as const
+  const record = { type: 'update', name: asked.name, id: asked.number } as const
   if (head === undefined) throw notFound(store.nameOf(id))
   if (draft.has(record) || draft.has({ ...record, type: 'answer' })) return undefined
   checkRoom(record, head, draft, store)
+  if (head.state === 'queued') return 'later'
   if (replay?.hasBegun !== true || head.state === 'stuck') throw notNow(host, asked, id, head)
   if (replay.isRenewing) return 'later'
   if (replay.hasCodeEnded || replay.cancellation !== undefined) throw tooLate(record, store.nameOf(id), head)
@@ -46,8 +48,8 @@ export function answerTo(
   head: Head,
   history?: RunHistory,
 ): End | undefined {
-  const answer = history?.find({ type: 'answer', subject: name, number })
-  if (answer !== undefined) return answerOf(answer)
+  const answer = history?.find({ type: 'answer', name, id: number })
+  if (answer !== undefined) return { state: answer.isError ? 'failed' : 'completed', value: answer.value }
   return hasEnded(head) ? noAnswer(name, store.values) : undefined
 }
 
@@ -67,18 +69,8 @@ export function isTooNew({ definition }: RunHost, { version }: Head): boolean {
 }
 
 async function replayOf(host: RunHost, head: Head, { id, history }: Draft): Promise<Replay> {
-  const { definition, store, parts } = host
-  const ignore = (): void => {}
-  const replay = new Replay({
-    definition,
-    values: store.values.within(definition),
-    id,
-    head,
-    history,
-    settled: () => settled(parts),
-    enter: (work) => parts.contexts.run(undefined, work, ignore),
-    strayed: ignore,
-  })
+  const { parts } = host
+  const replay = replayFor(host, { id, head, history })
   while (replay.isBehind) {
     await replay.advance()
     if (needsBreak(replay, parts)) await takeBreak(parts)

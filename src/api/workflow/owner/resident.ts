@@ -10,10 +10,10 @@ import { type Head, hasEnded } from '../history/head.ts'
 import type { Command } from '../history/mail.ts'
 import { isInert } from '../history/record.ts'
 import { type CodeView, RunLog, type Writer } from '../history/run-log.ts'
+import type { Replay } from '../replay/replay.ts'
 import { activate } from '../run/activation.ts'
 import { Execution } from '../run/execution.ts'
 import type { RunHost } from '../run/host.ts'
-import type { Replay } from '../run/replay.ts'
 import { type Asked, answerQuery, isTooNew, offerUpdate } from './questions.ts'
 
 /** How often a call lets a deadline come first. In a loop of short sleeps, one is always due. */
@@ -150,7 +150,7 @@ export class Resident {
       this.#see(draft)
       this.#isRetried = true
       if (draft.head?.state === 'running' && !this.isLive)
-        draft.add({ type: 'recovered', number: draft.history.records.length })
+        draft.add({ type: 'recovered', id: draft.history.records.length })
     }
     return this.log.write({ plan, reads: 'again' })
   }

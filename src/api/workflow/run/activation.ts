@@ -6,15 +6,16 @@ import type { Millis, WallMillis } from '../../../base/time.ts'
 import { checkLabel, DEFAULT_KEEP_MS } from '../definition/limits.ts'
 import type { WorkflowDefinition, WorkflowLimit, WorkflowLimits } from '../definition/workflow.ts'
 import { ask, cancelIfLate, setAlarm, tidy, watchersOf } from '../history/changes.ts'
+import { sizeOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
 import { RUN_TICKET, type RunHistory } from '../history/history.ts'
-import { type HistoryRecord, isMailed, type NewRecord, sizeOf } from '../history/record.ts'
+import { type HistoryRecord, type NewRecord, RULES_VERSION, recordsOf } from '../history/record.ts'
 import { derived, type RunValues } from '../history/values.ts'
-import { answerRecord, noAnswer } from './requests.ts'
+import { answerRecord, noAnswer } from '../replay/requests.ts'
 
-const RUN_ASK = { type: 'ask', subject: RUN_TICKET } as const
-const RUN_PERMIT = { type: 'permit', subject: RUN_TICKET } as const
+const RUN_ASK = { type: 'ask', call: RUN_TICKET } as const
+const RUN_PERMIT = { type: 'permit', call: RUN_TICKET } as const
 /** A fresh history recognises the repeats of so many signals and updates that came in this time before it. */
 const RECENT_SIGNALS = 1000
 const RECENT_MS: Millis = 60_000
@@ -40,14 +41,15 @@ function isLimit(limit: WorkflowLimit | undefined): boolean {
 }
 
 /**
- * Marks a run as running, so that the next owner of its shard continues it. The first time, this also fixes its version,
- * and lets it ask for its place. It needs no code until it has the place, or its time is over.
+ * Marks a run as running, so that the next owner of its shard continues it. The first time, this also fixes its version
+ * and its rules, and lets it ask for its place. It needs no code until it has the place, or its time is over.
  */
 export function activate(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
   const { head } = draft
   if (head?.state !== 'queued' && head?.state !== 'waiting') return
   const { version = 1, keep = DEFAULT_KEEP_MS, retention = keep } = definition.options
   const timeout = timeoutOf(head, definition)
+  if (head.version === 0) draft.add({ type: 'rules', version: RULES_VERSION })
   if (head.version === 0) draft.change({ version, keep: Math.max(retention, head.keep), timeout })
   else if (head.timeout === 0) draft.change({ timeout })
   if (head.state === 'queued' && !draft.has(RUN_ASK)) joinLine(draft, definition, values)
@@ -69,13 +71,14 @@ function isInLine(draft: Draft): boolean {
 
 /** A run whose `key` throws fails with that error. */
 function joinLine(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
-  const input = (): unknown => values.decode((draft.history.records[0] ?? draft.records[0])?.value ?? NO_BYTES)
+  const input = (): unknown =>
+    values.decode((draft.history.find({ type: 'start' }) ?? recordsOf(draft.records, 'start')[0])?.value ?? NO_BYTES)
   try {
     gatesOf(definition, 'steps', input)
     const gates = gatesOf(definition, 'runs', input)
     if (gates.length > 0) ask(draft, RUN_TICKET, gates, values)
   } catch (error) {
-    draft.add({ type: 'cancel', value: values.encodeError(error) })
+    draft.add({ type: 'cancel', error: values.encodeError(error) })
   }
 }
 
@@ -86,7 +89,7 @@ export interface Renewal {
   readonly version: number
 }
 
-/** Replaces the history. The run keeps its place within its limits. */
+/** Replaces the history. The run keeps its rules, and its place within its limits. */
 export function renew(draft: Draft, { input, signals, version }: Renewal, values: RunValues): void {
   const { head, history } = draft
   if (head === undefined || !tidy(draft, false, values)) return
@@ -96,33 +99,35 @@ export function renew(draft: Draft, { input, signals, version }: Renewal, values
   const fresh = { nonce, seed: nonce, pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES, notes: NONE }
   draft.begin({ ...head, ...fresh, version, state: 'running' })
   draft.add({ type: 'start', value: input })
+  draft.add({ type: 'rules', version: history.rules })
   if (place !== undefined) for (const type of ['ask', 'permit'] as const) draft.add({ ...place, type, at: draft.now })
   for (const record of carried) draft.add(record)
 }
 
 /** Returns the records with which a fresh history recognises the signals and updates that may come again. */
 function repeatable(history: RunHistory, now: WallMillis, values: RunValues): NewRecord[] {
-  const all = history.records.filter(({ type }) => type === 'signal' || type === 'seen' || type === 'update')
+  const all = recordsOf(history.records, 'signal', 'seen', 'update')
+  const mailed = recordsOf(all, 'signal', 'seen').filter(({ sentAt }) => sentAt !== undefined)
   // The messages of a run come one at a time, so only the last signal of another run can come again.
-  const mailed = all.findLast(isMailed)
-  const records: NewRecord[] = mailed === undefined ? [] : [{ ...mailed, type: 'seen', value: NO_BYTES }]
+  const records = mailed.slice(-1).map(({ name, id, sentAt }): NewRecord => ({ type: 'seen', name, id, sentAt }))
   let [count, bytes] = [0, 0]
   for (const record of all.toReversed()) {
-    const { type, subject, number } = record
-    const answer = history.find({ type: 'answer', subject, number })
-    const came = record.began || (type === 'update' ? (answer?.at ?? now) : record.at)
+    const { type, name, id, at } = record
+    const answer = history.find({ type: 'answer', name, id })
+    const cameAt = type === 'update' ? (answer?.at ?? now) : (type === 'seen' && record.cameAt) || at
     const isAwaited = type === 'update' && answer === undefined
-    const isRecent = now - came < RECENT_MS && count++ < RECENT_SIGNALS
+    const isMailed = type !== 'update' && record.sentAt !== undefined
+    const isRecent = !isMailed && now - cameAt < RECENT_MS && count++ < RECENT_SIGNALS
     if (!isRecent && !isAwaited) continue
-    records.push({ type: 'seen', subject, number, began: came })
-    if (isAwaited) records.push(answerRecord(record, noAnswer(subject, values)))
+    records.push({ type: 'seen', name, id, cameAt })
+    if (isAwaited) records.push(answerRecord(record, noAnswer(name, values)))
     else if (answer !== undefined) records.push(bytes < ANSWER_BYTES ? answer : forgotten(answer, values))
     bytes += answer === undefined ? 0 : sizeOf(answer)
   }
   return records.reverse()
 }
 
-function forgotten(answer: HistoryRecord, values: RunValues): NewRecord {
+function forgotten(answer: HistoryRecord<'answer'>, values: RunValues): NewRecord {
   const error = new TroupeError('NOT_FOUND', 'the update has happened, but its answer has expired: use a query')
   return answerRecord(answer, { state: 'failed', value: values.encodeBriefly(error) })
 }

@@ -17,7 +17,7 @@ import { GRACE_MS, KEPT_ATTEMPTS, STEP_EFFECTS_LIMIT } from '../definition/limit
 import type { UndoContext } from '../definition/workflow.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
 import { derived, hasCode } from '../history/values.ts'
-import type { Call, Work } from './call.ts'
+import type { Call, Work } from '../replay/call.ts'
 import { Output, type OutputPorts } from './output.ts'
 import { OwnCommit, type OwnCommitPorts } from './own-commit.ts'
 
@@ -27,11 +27,18 @@ const LOST = { runs: 3, ms: 10_000, leastMs: 100 } as const
 
 export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
   readonly log: OwnCommitPorts['log']
-  readonly parts: TransactionParts & { readonly engineClock: Clock }
+  readonly parts: TransactionParts & { readonly engineClock: Clock; readonly closed: AbortSignal }
+  /** Commits effects without a record of the run. */
+  commitAlone(effects: readonly TransactionEffect[]): Promise<void>
 }
 
+type Attempted = Pick<Call, 'key' | 'kind' | 'name' | 'work' | 'attempts' | 'mayHaveBegun'>
+type Done = NewRecord<'done'>
+
 export class StepAttempt {
-  readonly call: Call
+  readonly call: Attempted
+  /** Set for a step with an `undo` that a cancellation has abandoned. Resolves with its result if it finishes after all. */
+  lateResult: Promise<Uint8Array | undefined> | undefined
   /** Wraps what the attempt has thrown. */
   failure: { readonly error: unknown } | undefined
   readonly #ports: AttemptPorts
@@ -44,9 +51,12 @@ export class StepAttempt {
   #output: Output | undefined
   /** Whether the function runs, and the attempt still waits for it. */
   #isWorking = false
-  /** The error with which the attempt was given up, and the functions that reject the waits for it. */
+  /** The error with which the attempt was given up, and the functions that reject the waits for it and for its function. */
   #late: TroupeError | undefined
-  readonly #rejections: ((error: TroupeError) => void)[] = []
+  readonly #rejections: { attempt?: (error: unknown) => void; work?: (error: unknown) => void } = {}
+  /** Whether the function goes on although the attempt is given up, and whether the history has that failure. */
+  #goesOn = false
+  #isAbandoned: Promise<boolean> | undefined
   readonly #timers: Partial<Record<'timeout' | 'heartbeat' | 'grace', Timer>> = {}
   #beatAt: Millis = 0
   #runs = 0
@@ -57,7 +67,7 @@ export class StepAttempt {
   #way: 'own' | 'effects' | undefined
   #hasReturned = false
 
-  constructor(ports: AttemptPorts, call: Call, work: Work) {
+  constructor(ports: AttemptPorts, call: Attempted, work: Work) {
     this.#ports = ports
     this.call = call
     this.#work = work
@@ -82,12 +92,13 @@ export class StepAttempt {
   get checkpoint(): unknown {
     const { log, values } = this.#ports
     const beat = log.history.latest('beat', this.call.key)
-    return beat && values.decode(beat.value)
+    this.#output?.resume(beat?.written ?? 0)
+    return beat && values.decode(beat.checkpoint)
   }
 
   /** Undefined once the function has ended or was given up, so that it cannot disturb the next attempt. */
   get output(): Output | undefined {
-    if (!this.#isWorking) return undefined
+    if (!this.#isWorking || this.#late !== undefined) return undefined
     this.#output ??= new Output(this.#ports, this.call.key)
     return this.#output
   }
@@ -102,7 +113,8 @@ export class StepAttempt {
     const own = OwnCommit.of(this.#ports, this.call.key)
     if (own === undefined)
       throw new TroupeError('UNSUPPORTED', `the \`commit\` of ${title} needs PostgreSQL: return the result instead`)
-    if (!this.#isWorking) throw new TroupeError('FENCED', `this attempt of ${title} is over: roll its transaction back`)
+    if (!this.#isWorking || this.#late !== undefined)
+      throw new TroupeError('FENCED', `this attempt of ${title} is over: roll its transaction back`)
     this.choose('own')
     await own.store(this.#encode(result), this.signal)
     return result
@@ -121,9 +133,10 @@ export class StepAttempt {
   /** Aborts the attempt, and gives it up if it does not end soon. */
   cancel(reason: () => unknown): void {
     if (this.#isOver || this.#timers.grace !== undefined) return
-    const what = `has ignored its cancellation for ${GRACE_MS} ms. It is not undone, but may still have its effect`
+    const what = `has ignored its cancellation for ${GRACE_MS} ms, and may still have its effect`
     this.#timers.grace = this.#after(GRACE_MS, () => {
       this.#isFinal = true
+      this.#goesOn = this.#work.undo !== undefined && this.#late === undefined
       this.#ports.warn(this.#giveUp(what).message)
     })
     this.abort(reason())
@@ -137,8 +150,8 @@ export class StepAttempt {
   /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
   async run(): Promise<boolean> {
     const { parts } = this.#ports
-    const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.engineClock.wallTime()) }
-    const done = (): NewRecord => Object.assign({ type: 'done', value: this.#value } as const, base)
+    const [attempt, began] = [this.number, Math.floor(parts.engineClock.wallTime())]
+    const done = (): Done => ({ type: 'done', call: this.call.key, attempt, began, value: this.#value })
     const earlier = this.#isRepeat ? OwnCommit.of(this.#ports, this.call.key) : undefined
     if (earlier !== undefined && (await earlier.look())) {
       this.#end()
@@ -155,10 +168,13 @@ export class StepAttempt {
       await this.#commit(done(), effects)
       isCommitted = true
     }
+    const working = transactWith(parts, (transaction) => this.#use(transaction), commit)
     try {
-      await this.#unlessLate(transactWith(parts, (transaction) => this.#use(transaction), commit))
+      await this.#unlessLate('attempt', working)
     } catch (error) {
-      return await this.#failed(error, done())
+      const failing = this.#failed(error, done())
+      if (this.#goesOn) this.#abandon(failing, working)
+      return await failing
     } finally {
       this.#end()
     }
@@ -166,14 +182,23 @@ export class StepAttempt {
     return true
   }
 
+  #abandon(failing: Promise<unknown>, working: Promise<unknown>): void {
+    const key = { type: 'failed', call: this.call.key, attempt: this.number } as const
+    const isFailed = (): boolean => this.#ports.log.history.find(key)?.type === 'failed'
+    this.#isAbandoned = failing.then(isFailed, isFailed)
+    this.lateResult = Promise.all([this.#isAbandoned, working]).then(
+      ([isAbandoned]) => (isAbandoned ? this.#value : undefined),
+      () => undefined,
+    )
+  }
+
   #end(): void {
     this.#isOver = true
-    this.#timers.timeout?.cancel()
-    this.#timers.grace?.cancel()
+    for (const timer of Object.values(this.#timers)) timer.cancel()
   }
 
   /** Records a failure, unless a transaction of the application has committed the step. Resolves as `run` does. */
-  async #failed(error: unknown, base: NewRecord): Promise<boolean> {
+  async #failed(error: unknown, base: Done): Promise<boolean> {
     const title = callTitle(this.call.key)
     const own = OwnCommit.of(this.#ports, this.call.key)
     await this.#output?.flush()
@@ -187,13 +212,13 @@ export class StepAttempt {
       this.#ports.warn(`${title} begins again: ${messageOf(error)}`)
       return false
     }
-    const record = { ...base, ...(await this.#failureOf(error)) }
+    const record = await this.#failureOf(error, base)
     await (record.type === 'failed' && own !== undefined ? own.fail(record) : this.#ports.record(record))
     return true
   }
 
   /** A full queue is no failure of the step, so its commit waits for room. */
-  async #commit(record: NewRecord, effects: readonly TransactionEffect[]): Promise<void> {
+  async #commit(record: Done, effects: readonly TransactionEffect[]): Promise<void> {
     const title = callTitle(this.call.key)
     if (effects.length > STEP_EFFECTS_LIMIT) {
       this.#isFinal = true
@@ -201,6 +226,8 @@ export class StepAttempt {
       throw new TroupeError('TOO_LARGE', message)
     }
     for (;;) {
+      // The `undo` of an abandoned step reverses these effects too.
+      if (this.#isAbandoned !== undefined && (await this.#isAbandoned)) return this.#ports.commitAlone(effects)
       if (this.#late !== undefined) throw this.#late
       try {
         return await this.#ports.record(record, effects)
@@ -224,7 +251,7 @@ export class StepAttempt {
     if (log.history.latest('wrote', key) !== undefined) this.output?.repeat()
     try {
       result = this.#work.run(new Context(this, transaction))
-      if (isPromise(result)) result = await this.#unlessLate(result)
+      if (isPromise(result)) result = await this.#unlessLate('work', result)
     } finally {
       this.#isWorking = false
       this.#spentMs += Math.max(LOST.leastMs, parts.clock.now() - began)
@@ -256,16 +283,16 @@ export class StepAttempt {
 
   /** The function runs again after each conflict, but not for ever. */
   #checkRepeat(): void {
-    if (this.#late !== undefined) throw this.#late
+    if (this.#late !== undefined && !this.#goesOn) throw this.#late
     this.#leaveToOwn()
     if (this.#runs++ < LOST.runs || this.#spentMs < LOST.ms) return
     const message = `${callTitle(this.call.key)} has run ${this.#runs - 1} times, because others kept changing the keys that it reads: do its slow work in a step of its own`
     throw new TroupeError('TIMEOUT', message)
   }
 
-  #unlessLate(working: unknown): Promise<unknown> {
+  #unlessLate(waiter: 'attempt' | 'work', working: unknown): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      this.#rejections.push(reject)
+      this.#rejections[waiter] = reject
       Promise.resolve(working).then(resolve, reject)
     })
   }
@@ -286,19 +313,19 @@ export class StepAttempt {
 
   #giveUp(what: string): TroupeError {
     this.#late ??= new TroupeError('TIMEOUT', `${callTitle(this.call.key)} ${what}`, { outcome: 'unknown' })
-    this.#isWorking = false
-    for (const reject of this.#rejections.splice(0)) reject(this.#late)
+    if (!this.#goesOn) this.#rejections.work?.(this.#late)
+    this.#rejections.attempt?.(this.#late)
     this.abort(this.#late)
     return this.#late
   }
 
-  async #failureOf(error: unknown): Promise<NewRecord> {
+  async #failureOf(error: unknown, { value: _, ...base }: Done): Promise<NewRecord<'retry' | 'failed'>> {
     const { parts, values } = this.#ports
     const isLast = this.#isFinal || this.number >= this.#work.maxAttempts
     const pause = isLast ? 'reject' : await decide(this.#work.retry, error, this.number, parts)
-    if (pause === 'reject') return { type: 'failed', value: values.encodeError(error) }
-    const value = this.number > KEPT_ATTEMPTS ? values.encodeBriefly(error) : values.encodeError(error)
-    return { type: 'retry', value, until: parts.engineClock.wallTime() + pause }
+    if (pause === 'reject') return { ...base, type: 'failed', error: values.encodeError(error) }
+    const stored = this.number > KEPT_ATTEMPTS ? values.encodeBriefly(error) : values.encodeError(error)
+    return { ...base, type: 'retry', error: stored, nextAt: parts.engineClock.wallTime() + pause }
   }
 }
 

@@ -6,7 +6,7 @@ import { failureRecord } from '../../message/failure-record.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { Command, SentSignal } from '../history/mail.ts'
 import { fingerprintOf, hasCode, type RunValues } from '../history/values.ts'
-import { checkSignalName } from './access.ts'
+import { checkSignalName } from '../replay/access.ts'
 
 /** Returns the input as the schema makes it; a promise only if the schema is asynchronous. */
 export function validInput({ name, options }: WorkflowDefinition, input: unknown): unknown {

@@ -7,15 +7,14 @@ import { GRACE_MS, STARTED_KEEP_MS } from '../definition/limits.ts'
 import { stopChild } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded, type Parent } from '../history/head.ts'
-import { CANCELS } from '../history/history.ts'
 import type { Start } from '../history/mail.ts'
-import { callTitle } from '../history/record.ts'
+import { callTitle, type NewRecord } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { derived } from '../history/values.ts'
-import type { Call, ChildStart, Message } from './call.ts'
+import type { Call, ChildStart, Message } from '../replay/call.ts'
+import type { Cancellation } from '../replay/scope.ts'
 import { checked } from './checked.ts'
 import type { RunHost } from './host.ts'
-import type { Cancellation } from './scope.ts'
 
 /** The longest pause between two looks at a cancelled child that has not ended. */
 const LOOK_MS: Millis = 3_600_000
@@ -41,7 +40,7 @@ export class Children {
   /** Whether the run must serve this call before its end, although the code need not await it. */
   isOwed({ child, message, key }: Call): boolean {
     if (message === undefined) return child?.isDetached === true
-    return !this.#ports.log.history.has({ type: 'sent', subject: key })
+    return !this.#ports.log.history.has({ type: 'sent', call: key })
   }
 
   /** Returns when the call needs attention again. */
@@ -56,7 +55,7 @@ export class Children {
     else if (child === undefined) return NEVER
     else if (spawn === undefined) ports.during(call, this.#spawn(call, child))
     else if (stop === undefined) return NEVER
-    else if (!history.has({ type: 'release', subject: key, number: CANCELS }))
+    else if (!history.has({ type: 'cancelChild', call: key }))
       ports.during(
         call,
         ports.change((draft) => stopChild(draft, spawn, false, ports.host.store.values)),
@@ -68,16 +67,16 @@ export class Children {
   #send({ key, name }: Call, { workflow, id, value }: Message): Promise<void> {
     const signal = { name, value, number: derived(this.#ports.head.nonce, key) }
     const mail = { type: 'signal', signal, parent: this.#parentOf(key), isUnchecked: true } as const
-    return this.#ports.change((draft) =>
-      draft.addWith({ type: 'sent', subject: key }, { workflow, key: id, mail }, value),
-    )
+    return this.#ports.change((draft) => draft.addWith({ type: 'sent', call: key }, { workflow, key: id, mail }, value))
   }
 
   async #spawn({ key, name }: Call, child: ChildStart): Promise<void> {
     const { host, log } = this.#ports
     const { id, isDetached } = child
     const value = host.store.values.encode(isDetached ? id : { workflow: name, id }, 'a child')
-    const record = { type: isDetached ? 'done' : 'spawn', subject: key, value } as const
+    const record: NewRecord = isDetached
+      ? { type: 'done', call: key, attempt: 0, value }
+      : { type: 'spawn', call: key, child: value }
     const mail = { ...this.#startOf(key, child), isUnchecked: true }
     const { history } = log
     await this.#ports.change((draft) => draft.addWith(record, { workflow: name, key: id, mail }, child.input))

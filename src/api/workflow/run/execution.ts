@@ -2,29 +2,40 @@
 
 import { withJitter } from '../../../base/backoff.ts'
 import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { messageOf, TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer, WallMillis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
 import type { RunState } from '../definition/handle.ts'
 import { RECOVERIES_LIMIT, STEPS_LIMIT, WARNING_SHARE } from '../definition/limits.ts'
 import { ask, cancelIfLate, type End, finish, release, releaseSteps, setAlarm, unreadOf } from '../history/changes.ts'
+import { readEntries, sizeOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import { RUN_TICKET, type RunHistory } from '../history/history.ts'
 import { relabelled } from '../history/labels.ts'
 import { DELAYED_MS } from '../history/mail.ts'
-import { callTitle, type HistoryRecord, isInert, type NewRecord, sizeOf } from '../history/record.ts'
+import {
+  callTitle,
+  type HistoryRecord,
+  isInert,
+  type NewRecord,
+  type OutcomeType,
+  recordsOf,
+  type StreamEntry,
+} from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
-import { NextInput } from './access.ts'
+import { NextInput } from '../replay/access.ts'
+import type { Call, Work } from '../replay/call.ts'
+import type { Replay } from '../replay/replay.ts'
 import { activate, gatesOf, hasLimits, renew, timeoutOf } from './activation.ts'
 import { type AttemptPorts, StepAttempt } from './attempt.ts'
-import type { Call, Work } from './call.ts'
 import { checkedInput } from './checked.ts'
 import { Children, givenUp } from './children.ts'
-import { enter, needsBreak, type RunHost, settled, takeBreak } from './host.ts'
+import { enter, needsBreak, type RunHost, replayFor, takeBreak } from './host.ts'
+import { undoLate } from './late-undo.ts'
 import { OwnCommit } from './own-commit.ts'
-import { Replay } from './replay.ts'
 
 /** The pause before a step begins again that the runtime has kept from its work. */
 const RETRY_DELAY_MS: Millis = 200
@@ -80,11 +91,12 @@ export class Execution {
   /** Whether a change of the whole run is being committed. */
   #isConcluding = false
   #hasWarned = false
+  /** The input of the next history: `'checking'` while its schema runs, then the output or the refusal of the schema. */
+  #next: 'checking' | PromiseSettledResult<Uint8Array> | undefined
   #timer: Timer | undefined
 
   constructor(host: RunHost, log: RunLog, head: Head, { isRecovery, rung, done, halted }: ExecutionPorts) {
     const { definition, store, parts } = host
-    const values = store.values.within(definition)
     const { id, history } = log
     this.history = history
     this.#host = host
@@ -94,24 +106,25 @@ export class Execution {
     this.#done = done
     this.#rung = rung
     this.#halted = halted
-    const guarded = <Result>(work: () => Result): Result => enter(host, id, work)
-    // A step may cause this while the execution looks at the open calls.
-    const strayed = (): void => void Promise.resolve().then(() => this.poke())
-    this.replay = new Replay({
-      definition,
-      values,
+    this.replay = replayFor(host, {
       id,
       head,
       history,
-      settled: () => settled(parts),
-      enter: guarded,
-      strayed,
+      enter: (work) => enter(host, id, work),
+      // A step may cause this while the execution looks at the open calls.
+      strayed: () => void Promise.resolve().then(() => this.poke()),
+      warn: (message) => host.observer.warn(id, 'SIGNAL_UNREAD', message),
     })
     this.#ports = {
       parts,
-      values,
+      values: this.replay.values,
       log,
       change: (plan) => this.#change(plan),
+      readStream: () => this.#readStream(),
+      commitAlone: async (effects) =>
+        void (await parts.driver.transactions.commit({ map: store.map, key: id }, effects, {
+          timeout: Number.POSITIVE_INFINITY,
+        })),
       source: `${definition.name}/${head.nonce.toString(36)}`,
       isLeaving: () => this.isOver || parts.ending.aborted,
       record: (record, effects) => this.#record(record, effects),
@@ -148,7 +161,8 @@ export class Execution {
   /** Adds the record of a deadline that has passed, and that the code has not seen. Returns whether there was one. */
   addOverdue(draft: Draft, at: WallMillis): boolean {
     const { replay } = this
-    const due = replay.calls.dueAt(at)
+    const open = replay.calls.dueAt(at) === undefined ? [] : [...replay.open.values()]
+    const [due] = open.filter((call) => call.deadline && call.until <= at).sort((one, other) => one.until - other.until)
     if (due !== undefined) return draft.add(replay.expiryOf(due))
     return !replay.hasCodeEnded && cancelIfLate(draft, replay.values, at)
   }
@@ -189,7 +203,7 @@ export class Execution {
 
   #act(): void {
     const { divergence, ending, owed } = this.replay
-    if (this.history.records[0]?.isFormer === false) this.replay.calls.beginLate(this.#now())
+    if (this.replay.rules.frozen?.beginsLate !== false) this.replay.calls.beginLate(this.#now())
     this.replay.oweDeadlines()
     for (const record of owed.splice(0)) void this.#change((draft) => draft.add(record))
     const obstacle = this.#obstacle()
@@ -306,10 +320,26 @@ export class Execution {
       if (this.#attempts.get(call) === attempt) this.#attempts.delete(call)
       this.#done()
     }
+    if (attempt.lateResult !== undefined) void this.#undoLate(call, work, attempt.lateResult)
     if (isRecorded) return
     await pause(this.#host.parts, withJitter(RETRY_DELAY_MS, this.#host.parts.random))
     call.isBusy = false
     this.poke()
+  }
+
+  async #undoLate(call: Call, work: Work, result: Promise<Uint8Array | undefined>): Promise<void> {
+    const [value, { id }] = [await result, this.#log]
+    if (value === undefined || this.#log.head?.state === 'killed') return
+    const undo = this.replay.undoing.workOf({ call, work, value }, call.scope.cancellation?.error ?? NO_BYTES)
+    const why = await enter(this.#host, id, () => undoLate(this.#ports, call, undo)).catch(messageOf)
+    const message = `${callTitle(call.key)} has finished after its cancellation, and is not undone (${why}): undo it yourself`
+    if (why !== undefined) this.#host.observer.warn(id, 'UNDO_FAILED', message)
+  }
+
+  async #readStream(): Promise<readonly StreamEntry[]> {
+    const { id, head } = this.#log
+    const pages = head?.stream && this.#host.store.readPages(id, head.stream, NO_OPTIONS)
+    return (await pages?.catch((error: unknown) => this.#broke(error)))?.flatMap(readEntries) ?? []
   }
 
   /** Counts a call as busy until this work has ended. */
@@ -323,21 +353,23 @@ export class Execution {
   }
 
   /** Commits the failure of a call that has no attempt. */
-  #fail({ key: subject, work, attempts, began, mayHaveBegun }: Call, error: TroupeError): Promise<void> {
-    const value = this.replay.values.encodeError(error)
-    const record = { type: 'failed', subject, number: work === undefined ? 0 : attempts + 1, began, value } as const
-    const own = work !== undefined && (attempts > 0 || mayHaveBegun) ? OwnCommit.of(this.#ports, subject) : undefined
+  #fail({ key: call, work, attempts, began, mayHaveBegun }: Call, cause: TroupeError): Promise<void> {
+    const error = this.replay.values.encodeError(cause)
+    const record = { type: 'failed', call, attempt: work === undefined ? 0 : attempts + 1, began, error } as const
+    const own = work !== undefined && (attempts > 0 || mayHaveBegun) ? OwnCommit.of(this.#ports, call) : undefined
     return own?.fail(record) ?? this.#record(record)
   }
 
-  #record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void> {
-    const { definition } = this.#host
+  #record(record: NewRecord<OutcomeType>, effects?: readonly TransactionEffect[]): Promise<void> {
     const { values } = this.replay
+    const { call } = record
     const plan = (draft: Draft): void => {
       if (!draft.add(record)) return
       if (effects !== undefined) draft.effects = effects
-      release(draft, record.subject ?? '', values)
-      activate(draft, definition, values)
+      if (record.type === 'failed' && draft.history.latest('wrote', call) !== undefined)
+        draft.stream([{ type: 'repeat', call, nonce: this.#head.nonce, value: values.summaryOf(record.error) }])
+      release(draft, call, values)
+      activate(draft, this.#host.definition, values)
     }
     return this.#write(plan, effects !== undefined)
   }
@@ -360,13 +392,9 @@ export class Execution {
 
   /** The head counts the unread signals, so that people see them also after a kill. */
   #countUnread(draft: Draft): void {
-    const { calls, position } = this.replay
-    const unseen = this.#recordsFrom(position, draft).filter(({ type }) => type === 'signal')
-    const unread = unreadOf([
-      ...calls.inbox.counts,
-      ...calls.held.counts,
-      ...unseen.map(({ subject }) => [subject, 1] as const),
-    ])
+    const { calls, rules, position } = this.replay
+    const unseen = recordsOf(this.#recordsFrom(position, draft), 'signal').map(({ name }) => name)
+    const unread = unreadOf([...calls.inbox.counts, ...[...rules.held, ...unseen].map((name) => [name, 1] as const)])
     if (String(unread) !== String(draft.head?.unread)) draft.change({ unread })
   }
 
@@ -407,25 +435,37 @@ export class Execution {
 
   /** A next input that does not fit is a fault of the code, so the run is paused until a deploy corrects that. */
   #check({ input }: NextInput): void {
-    this.#isConcluding = true
-    checkedInput(this.#host.definition, input, this.replay.values)
-      .then((valid) => this.#continue(valid))
-      .catch((error: unknown) => this.#halt('paused', error))
+    const next = this.#next
+    this.#next ??= 'checking'
+    if (next === undefined)
+      void Promise.allSettled([checkedInput(this.#host.definition, input, this.replay.values)]).then(([outcome]) => {
+        this.#next = outcome
+        this.poke()
+      })
+    // A `timeout` or a cancellation does not wait for the schema.
+    if (typeof next !== 'object') this.#awaitTimeout()
+    else if (next.status === 'fulfilled') this.#continue(next.value)
+    else this.#halt('paused', next.reason)
+  }
+
+  #awaitTimeout(): void {
+    const survey: Survey = { now: this.#now(), isActive: true, wakeAt: Number.POSITIVE_INFINITY }
+    if (!this.#isLate(survey)) this.#arm(survey)
   }
 
   #continue(input: Uint8Array): void {
-    const { calls, values } = this.replay
+    const { calls, rules, values } = this.replay
     const { definition } = this.#host
     const unread = (): HistoryRecord[] => [
       ...calls.inbox.unread,
-      ...this.#recordsFrom(this.replay.position).filter(({ type }) => type === 'signal'),
+      ...recordsOf(this.#recordsFrom(this.replay.position), 'signal'),
     ]
     if (unread().reduce((sum, signal) => sum + sizeOf(signal), 0) > CARRIED_BYTES) {
       const message = '`run.continueAsNew` carries at most 4 MiB of unread signals: read them first'
       this.#halt('stuck', new TroupeError('TOO_LARGE', message))
       return
     }
-    const { doubtful } = calls.held
+    const { doubtful } = rules
     if (doubtful.length > TAKEN.signals)
       this.#host.observer.warn(this.#log.id, 'SIGNAL_UNREAD', `losers of races have taken ${doubtful.length} signals`)
     const taken = doubtful.slice(-TAKEN.signals).map(
@@ -511,7 +551,7 @@ export class Execution {
 
   #error(): Uint8Array {
     const { trouble, failure, cancellation, values } = this.replay
-    const error = trouble?.value ?? (failure ?? cancellation)?.error
+    const error = trouble?.error ?? (failure ?? cancellation)?.error
     return error === undefined ? NO_BYTES : values.summaryOf(error)
   }
 

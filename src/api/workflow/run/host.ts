@@ -6,12 +6,13 @@ import type { EntityParts } from '../../entity/call/entities.ts'
 import { failureRecord } from '../../message/failure-record.ts'
 import type { TransactionParts } from '../../message/transaction-run.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
+import { frozenRules } from '../frozen/rules.ts'
 import type { Command } from '../history/mail.ts'
 import type { RunLog } from '../history/run-log.ts'
 import type { RunStore } from '../history/store.ts'
 import { hasCode } from '../history/values.ts'
+import { Replay, type ReplayPorts } from '../replay/replay.ts'
 import type { RunObserver } from './observer.ts'
-import type { Replay } from './replay.ts'
 
 /** How many records a replay takes before it lets the program do other work. */
 const SLICE = 1000
@@ -39,8 +40,23 @@ export interface RunHost {
   broke(log: RunLog, error: unknown): void
 }
 
+/** Without further ports, the replay reports nothing. */
+export function replayFor(
+  { definition, store, parts }: RunHost,
+  ports: Pick<ReplayPorts, 'id' | 'head' | 'history'> & Partial<ReplayPorts>,
+): Replay {
+  return new Replay({
+    definition,
+    values: store.values.within(definition),
+    frozenRules,
+    settled: () => settled(parts),
+    enter: (work) => parts.contexts.run(undefined, work, () => {}),
+    ...ports,
+  })
+}
+
 /** Resolves when all promises that can settle by themselves have done so. */
-export function settled({ scheduler }: TimePorts): Promise<void> {
+function settled({ scheduler }: TimePorts): Promise<void> {
   return new Promise((resolve) => {
     if (scheduler.afterPromises === undefined) scheduler.defer(resolve)
     else scheduler.afterPromises(resolve)

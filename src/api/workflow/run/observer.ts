@@ -20,6 +20,7 @@ export type RunWarning =
   | 'RUN_INTERRUPTED'
   | 'PROMISE_FORGOTTEN'
   | 'SIGNAL_UNREAD'
+  | 'UNDO_FAILED'
 
 export class RunObserver {
   readonly #store: RunStore

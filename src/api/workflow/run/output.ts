@@ -5,113 +5,147 @@ import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
 import { CHECKPOINT_LIMIT_BYTES, STREAM_LIMIT_BYTES, STREAM_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
+import { entrySize } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
-import { callTitle, type HistoryRecord, recordOf, sizeOf } from '../history/record.ts'
+import { callTitle, type NewRecord, type StreamEntry } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import type { RunValues } from '../history/values.ts'
 
-/** The least time between two commits for checkpoints. */
+/** The least time between two commits for checkpoints alone. */
 const CHECKPOINT_MS: Millis = 1000
 /** A commit takes no further value from this size on. */
 const BATCH_BYTES = 256 * 1024
-/** The `began` of a `wrote` whose step has values in the stream that no repeat has voided. */
-const HAS_VALUES = 1
 
 export interface OutputPorts {
   readonly parts: TimePorts & { readonly random: Random }
   readonly values: RunValues
   readonly log: Pick<RunLog, 'head' | 'history'>
-  /** Commits a change. If that fails, the execution ends. */
+  /** Commits a change, and reads the stream of the run. If either fails, the execution ends. */
   change(plan: (draft: Draft) => void): Promise<void>
+  readStream(): Promise<readonly StreamEntry[]>
 }
 
 export class Output {
   readonly #ports: OutputPorts
-  readonly #key: string
-  readonly #entries: HistoryRecord[] = []
-  /** The size of the entries that are not committed. */
+  readonly #call: string
+  /** The entries that are not committed, and their size. */
+  #entries: StreamEntry[] = []
   #bytes = 0
-  #hasValues: boolean
-  #checkpoint: Uint8Array | undefined
+  /** How many values the step has in the stream since its last repeat: committed, and with `#entries`. */
+  #stored: number
+  #written: number
+  /** How many of them stay, while the function has begun again and has not reported anything. */
+  #kept: number | undefined
+  #checkpoint: Pick<NewRecord<'beat'>, 'checkpoint' | 'written'> | undefined
   #checkpointAt: Millis = Number.NEGATIVE_INFINITY
-  /** The number of the latest `beat`. */
-  #beat = 0
   #timer: Timer | undefined
   #writing: Promise<void> | undefined
 
-  /** @param key the key of the step's call */
-  constructor(ports: OutputPorts, key: string) {
+  /** @param call the key of the step's call */
+  constructor(ports: OutputPorts, call: string) {
     this.#ports = ports
-    this.#key = key
-    this.#hasValues = ports.log.history.latest('wrote', key)?.began === HAS_VALUES
+    this.#call = call
+    this.#stored = this.#written = ports.log.history.latest('wrote', call)?.written ?? 0
   }
 
-  /** Tells the readers that the function of the step begins again, if it has written something. */
+  /** Called when the function begins again. */
   repeat(): void {
-    if (this.#hasValues) this.#add('retry', NO_BYTES)
+    this.#kept = 0
+  }
+
+  /** Called when the function reads its checkpoint. It does not write the values before that again. */
+  resume(written: number): void {
+    if (this.#kept !== undefined) this.#kept = written
   }
 
   write(given: unknown): void {
     const { values, log } = this.#ports
-    const value = values.encode(given, `a value for the stream of ${callTitle(this.#key)}`, STREAM_VALUE_LIMIT_BYTES)
+    const value = values.encode(given, `a value for the stream of ${callTitle(this.#call)}`, STREAM_VALUE_LIMIT_BYTES)
     if ((log.head?.stream?.bytes ?? 0) + this.#bytes + value.length > STREAM_LIMIT_BYTES)
       throw new TroupeError('TOO_LARGE', 'the stream of a run may have at most 64 MiB: write less, or use a topic')
-    this.#add('done', value)
+    this.#tellRepeat()
+    this.#entries.push(this.#entryOf('value', value))
+    this.#written++
+    this.#writing ??= this.#store()
   }
 
-  save(checkpoint: unknown): void {
+  save(given: unknown): void {
     const { values, parts } = this.#ports
-    this.#checkpoint = values.encode(checkpoint, `the checkpoint of ${callTitle(this.#key)}`, CHECKPOINT_LIMIT_BYTES)
+    const checkpoint = values.encode(given, `the checkpoint of ${callTitle(this.#call)}`, CHECKPOINT_LIMIT_BYTES)
+    this.#tellRepeat()
+    this.#checkpoint = { checkpoint, written: this.#written }
     const at = this.#checkpointAt + CHECKPOINT_MS
-    if (at <= parts.clock.now()) void this.#storeCheckpoint()
-    else this.#timer ??= parts.scheduler.at(at, () => void this.#storeCheckpoint())
+    if (at <= parts.clock.now()) void this.flush()
+    else this.#timer ??= parts.scheduler.at(at, () => void this.flush())
   }
 
   /** Resolves when everything is stored. */
   async flush(): Promise<void> {
-    await Promise.all([this.#storeCheckpoint(), this.#writing])
+    this.#tellRepeat()
+    if (this.#checkpoint !== undefined) this.#checkpointAt = Number.NEGATIVE_INFINITY
+    if (this.#checkpoint !== undefined) this.#writing ??= this.#store()
+    await this.#writing
   }
 
-  async #storeCheckpoint(): Promise<void> {
-    const { clock, random } = this.#ports.parts
-    const value = this.#checkpoint
-    if (value === undefined) return
-    this.#timer?.cancel()
-    this.#timer = undefined
-    this.#checkpoint = undefined
-    this.#checkpointAt = clock.now()
-    const number = randomId(random)
-    this.#beat = number
-    await this.#ports.change((draft) => {
-      // A repeated commit must not bring an older checkpoint back, and the same one is no progress.
-      if (number !== this.#beat || equalBytes(value, draft.history.latest('beat', this.#key)?.value ?? NO_BYTES)) return
-      draft.add({ type: 'beat', subject: this.#key, number, value })
-    })
+  /** Readers discard all values at a repeat. So it copies those that stay, unless these are all. */
+  #tellRepeat(): void {
+    const kept = this.#kept
+    this.#kept = undefined
+    if (kept === undefined || kept === this.#written) return
+    this.#written = kept
+    this.#entries.push(this.#entryOf('repeat', NO_BYTES))
+    this.#writing = this.#copy(kept).then(() => this.#store())
   }
 
-  /** The nonce tells the call from those of the run's other histories. */
-  #add(type: 'done' | 'retry', value: Uint8Array): void {
-    const entry = recordOf({ type, subject: this.#key, began: this.#ports.log.head?.nonce ?? 0, value }, 0)
-    this.#hasValues = type === 'done'
-    this.#entries.push(entry)
-    this.#bytes += sizeOf(entry)
-    this.#writing ??= this.#storeEntries()
+  /** A copy may have ended halfway, so each repeat only begins to overwrite the earlier values. */
+  async #copy(count: number): Promise<void> {
+    const values: Uint8Array[] = []
+    let at = 0
+    for (const { type, call, nonce, value } of count === 0 ? [] : await this.#ports.readStream()) {
+      if (call !== this.#call || nonce !== this.#ports.log.head?.nonce) continue
+      if (type === 'repeat') at = 0
+      else values[at++] = value
+    }
+    const copies = values.slice(0, count).map((value) => this.#entryOf('value', value))
+    this.#entries = this.#entries.slice(0, 1).concat(copies, this.#entries.slice(1))
   }
 
-  /** One batch at a time, whose note makes a repeat of its commit harmless. */
-  async #storeEntries(): Promise<void> {
-    while (this.#entries.length > 0) {
+  #entryOf(type: StreamEntry['type'], value: Uint8Array): StreamEntry {
+    const entry = { type, call: this.#call, nonce: this.#ports.log.head?.nonce ?? 0, value }
+    this.#bytes += entrySize(entry)
+    return entry
+  }
+
+  /** One commit at a time, whose notes make its repeat harmless. A checkpoint never precedes its values. */
+  async #store(): Promise<void> {
+    const [call, { clock, random }] = [this.#call, this.#ports.parts]
+    do {
       let bytes = 0
-      const isFull = (entry: HistoryRecord): boolean => {
-        bytes += sizeOf(entry)
+      const isFull = (entry: StreamEntry): boolean => {
+        bytes += entrySize(entry)
         return bytes >= BATCH_BYTES
       }
       const batch = this.#entries.splice(0, this.#entries.findIndex(isFull) + 1 || this.#entries.length)
-      const began = batch.at(-1)?.type === 'done' ? HAS_VALUES : 0
-      const note = { type: 'wrote', subject: this.#key, number: randomId(this.#ports.parts.random), began } as const
-      await this.#ports.change((draft) => draft.add(note) && draft.stream(batch))
+      for (const { type } of batch) this.#stored = type === 'value' ? this.#stored + 1 : 0
+      const beat = this.#entries.length === 0 ? this.#checkpoint : undefined
+      const [id, written] = [randomId(random), this.#stored]
+      if (beat !== undefined) {
+        this.#timer?.cancel()
+        ;[this.#timer, this.#checkpoint, this.#checkpointAt] = [undefined, undefined, clock.now()]
+      }
+      await this.#ports.change((draft) => {
+        if (batch.length > 0 && draft.add({ type: 'wrote', call, id, written })) draft.stream(batch)
+        const former = draft.history.latest('beat', call)
+        // The same checkpoint is no progress.
+        const isSame =
+          former?.written === beat?.written && equalBytes(former?.checkpoint ?? NO_BYTES, beat?.checkpoint ?? NO_BYTES)
+        if (beat !== undefined && !isSame) draft.add({ type: 'beat', call, id, ...beat })
+      })
       this.#bytes -= bytes
-    }
+    } while (
+      this.#entries.length > 0 ||
+      (this.#checkpoint !== undefined && this.#checkpointAt === Number.NEGATIVE_INFINITY)
+    )
     this.#writing = undefined
   }
 }

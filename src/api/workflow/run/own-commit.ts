@@ -14,7 +14,7 @@ import type { TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import type { TransactionParts } from '../../message/transaction-run.ts'
 import { PLACEMENT } from '../history/mail.ts'
-import { callTitle, type NewRecord } from '../history/record.ts'
+import { callTitle, type NewRecord, type OutcomeType } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { derived } from '../history/values.ts'
 
@@ -27,12 +27,12 @@ const HEAD_BYTES = 2
 
 export interface OwnCommitPorts {
   readonly parts: TransactionParts
-  readonly log: RunLog
+  readonly log: Pick<RunLog, 'head' | 'history' | 'isHeld'>
   /** The name of the workflow with the nonce of the history. */
   readonly source: string
   /** Whether a failure may be the result of this program's end, and must not be recorded. */
   isLeaving(): boolean
-  record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void>
+  record(record: NewRecord<OutcomeType>, effects?: readonly TransactionEffect[]): Promise<void>
   warn(message: string): void
 }
 
@@ -82,7 +82,7 @@ export class OwnCommit {
   }
 
   /** Bars all further transactions, and records the last failure. Waits for one that has stored a result. */
-  async fail(failure: NewRecord): Promise<void> {
+  async fail(failure: NewRecord<'failed'>): Promise<void> {
     const closed = new Uint8Array(HEAD_BYTES)
     let rounds = 0
     await this.#repeat(async () => {
@@ -97,9 +97,9 @@ export class OwnCommit {
   }
 
   /** Commits the record of a claimed step. A committed result takes the place of a failure. */
-  async record(record: NewRecord): Promise<void> {
+  async record(record: NewRecord<'done' | 'failed'>): Promise<void> {
     const value = required(this.#claim, 'the claim of a step')
-    const own: NewRecord = this.hasResult ? { ...record, type: 'done', value: value.slice(HEAD_BYTES) } : record
+    const own: typeof record = this.hasResult ? { ...record, type: 'done', value: value.slice(HEAD_BYTES) } : record
     const effects = [{ type: 'set', map: CLAIMS, key: this.#key, value, ttl: KEEP_MS }] as const
     await this.#ports.record(own, effects)
     // A killed run drops the record with its effects.

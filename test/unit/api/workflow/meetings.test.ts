@@ -1,8 +1,8 @@
 /** The places where the features of runs meet each other. */
 
 import { beforeEach, expect, test } from 'vitest'
+import { readRecords, rowOf, writeRow } from '../../../../src/api/workflow/history/codec.ts'
 import { decodeHead, encodeHead } from '../../../../src/api/workflow/history/head.ts'
-import { readRecords, writeRecord } from '../../../../src/api/workflow/history/record.ts'
 import { ByteWriter } from '../../../../src/base/binary/bytes.ts'
 import {
   defineQuery,
@@ -338,7 +338,8 @@ test('a late signal that version 0.3.0 has stored still wins its wait in a repla
   stage.around = (commit, effects) => {
     const written = effects.at(-1) as { value: Uint8Array }
     const [head, writer] = [decodeHead(written.value), new ByteWriter()]
-    for (const record of readRecords(head.tail)) writeRecord(writer, { ...record, isFormer: true })
+    for (const record of readRecords(head.tail))
+      if (record.type !== 'rules') writeRow(writer, rowOf({ ...record, isFormer: true }))
     Object.assign(written, { value: encodeHead({ ...head, tail: writer.copy() }, writer), hunks: undefined })
     stage.around = (next) => next()
     return commit()

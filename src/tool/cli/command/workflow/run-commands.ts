@@ -150,12 +150,18 @@ const stream = commandOf(STREAM_RUN, ON_RUN, {
   parameters: RUN,
   isUntimed: true,
   examples: [['troupe workflow stream chat chat-7', 'the offset, step, type and value of each entry']],
-  notes: ['An entry of the type "repeat" means that the step begins again: discard its earlier values.'],
+  notes: [
+    `An entry of the type "repeat" means that the step begins again: discard its earlier values. With an error, it means
+that the step has failed for good.`,
+  ],
   awaits: () => 'a step that writes a value',
   run: async function* ({ perform }) {
     for await (const entry of perform()) {
-      const { offset, step, type, value } = entry
-      yield { json: entry, text: row(`${offset}`, step, type, ...(type === 'value' ? [show(value)] : [])) }
+      const { offset, step, type, value, error } = entry
+      yield {
+        json: entry,
+        text: row(`${offset}`, step, type, ...(type === 'value' ? [show(value)] : error ? [error.message] : [])),
+      }
     }
   },
 })

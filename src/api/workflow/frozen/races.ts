@@ -8,9 +8,9 @@
  * async function awaits never stands back, because the function may act on its signal.
  */
 
-import type { Call } from './call.ts'
+import type { Inbox, Unread } from '../replay/inbox.ts'
+import type { FrozenCall as Call } from './awaitable.ts'
 import type { HeldSignals } from './held.ts'
-import type { Inbox, Unread } from './inbox.ts'
 
 /** The waits stand back for at most so many calls, because a loop in the background never ends. */
 const MOST_CALLS = 100
@@ -36,10 +36,10 @@ interface Doubt {
 }
 
 interface RacePorts {
-  readonly open: ReadonlyMap<string, Call>
+  readonly open: ReadonlyMap<string, Pick<Call, 'isWait' | 'until'>>
   readonly held: HeldSignals
   readonly inbox: Inbox
-  readonly made: readonly Call[]
+  made(): readonly Call[]
   awaits(call: Call, isAwaited: boolean): void
 }
 
@@ -180,7 +180,7 @@ export class Races {
   }
 
   get #made(): readonly Call[] {
-    return this.#ports.made
+    return this.#ports.made()
   }
 
   #isOpen(call: Call): boolean {

@@ -23,7 +23,7 @@ export interface RequestPorts {
   readonly name: string
   /** Calls code that must not use its run. */
   read<Result>(look: () => Result): Result
-  answered(answer: NewRecord): void
+  answered(answer: NewRecord<'answer'>): void
 }
 
 export class Requests {
@@ -67,23 +67,23 @@ export class Requests {
   }
 
   /** Gives a stored update to its handler. Returns false if the code has none. */
-  take(update: HistoryRecord): boolean {
-    const handler = this.#handlers.get(`update '${update.subject}'`)
+  take(update: HistoryRecord<'update'>): boolean {
+    const handler = this.#handlers.get(`update '${update.name}'`)
     if (handler !== undefined) void this.#answer(update, handler)
     return handler !== undefined
   }
 
-  async #answer(update: HistoryRecord, { answer }: Handler): Promise<void> {
+  async #answer(update: HistoryRecord<'update'>, { answer }: Handler): Promise<void> {
     const { values } = this.#ports
     let end: End
     this.unanswered++
     try {
       const result = await answer(values.decode(update.value) as never)
-      end = { state: 'completed', value: values.encode(result, `the answer to update '${update.subject}'`) }
+      end = { state: 'completed', value: values.encode(result, `the answer to update '${update.name}'`) }
     } catch (error) {
       // Its code would say that the update was refused, or can be sent again.
       const isOfTroupe = hasCode(error) && !hasCode(error, 'CANCELLED')
-      const thrown = isOfTroupe ? handlerFailure(`update '${update.subject}' of ${this.#ports.name}`, error) : error
+      const thrown = isOfTroupe ? handlerFailure(`update '${update.name}' of ${this.#ports.name}`, error) : error
       end = { state: 'failed', value: values.encodeError(thrown) }
     }
     this.unanswered--
@@ -97,12 +97,8 @@ export class Requests {
   }
 }
 
-export function answerRecord({ subject, number }: HistoryRecord, { state, value }: End): NewRecord {
-  return { type: 'answer', subject, number, value, began: state === 'completed' ? 0 : 1 }
-}
-
-export function answerOf({ began, value }: HistoryRecord): End {
-  return { state: began === 0 ? 'completed' : 'failed', value }
+export function answerRecord({ name, id }: NewRecord<'update' | 'answer'>, { state, value }: End): NewRecord<'answer'> {
+  return { type: 'answer', name, id, value, isError: state !== 'completed' }
 }
 
 /** The answer to an update whose history has ended before its handler. */

@@ -8,10 +8,12 @@ import type { RetryPolicy } from '../../message/retry.ts'
 import type { UndoContext, WorkflowDefinition } from '../definition/workflow.ts'
 import type { LabelChange } from '../history/labels.ts'
 import { type CallKind, callKey } from '../history/record.ts'
-import { Awaitable, type Releases, type Source } from './awaitable.ts'
+import type { Unread } from './inbox.ts'
+import type { Rules } from './rules.ts'
 import type { Scope } from './scope.ts'
 
 export const DEFAULT_ATTEMPTS = 3
+const CALL = Symbol('call')
 
 /** The function of a step or an `undo`, with its rules. */
 export interface Work {
@@ -21,6 +23,7 @@ export interface Work {
   readonly timeout: Millis
   readonly heartbeatTimeout: Millis
   readonly undo: ((result: never, context: UndoContext) => unknown) | undefined
+  readonly isUncancellable: boolean
   /** Names the effect in the idempotency key. */
   readonly effect: string
   /** Why an `undo` runs. */
@@ -49,21 +52,13 @@ export type CallDetails = Partial<
   Pick<Call, 'work' | 'child' | 'message' | 'until' | 'otherwise' | 'condition' | 'isDated'>
 >
 
-export interface Caller {
-  readonly releases: Releases
-  /** Called when the code stops awaiting a call, and when it awaits the call again. */
-  awaits(call: Call, isAwaited: boolean): void
-  combined(call: Call, onValue: object, onError: object): void
-}
-
-export class Call implements Source {
+export class Call {
   readonly key: string
   readonly kind: CallKind
   readonly name: string
   readonly count: number
-  readonly scope: Scope
-  readonly promise: Awaitable
-  resolve: (value: unknown) => void = ignore
+  scope: Scope
+  readonly promise: Promise<unknown>
   work: Work | undefined
   child: ChildStart | undefined
   message: Message | undefined
@@ -72,7 +67,10 @@ export class Call implements Source {
   condition: (() => boolean) | undefined
   /** Whether the code has named the end of a sleep, and not its length. */
   isDated = false
-  isRejected = false
+  /** How the promise has settled. A cancelled step or child stays open after that, until it has ended. */
+  outcome: 'resolved' | 'rejected' | undefined
+  /** The signal that a wait has taken, and has not put back. */
+  taken: Unread | undefined
   /** The place of an open wait in the order of the deadlines. */
   deadline: HeapEntry<Call> | undefined
   /** The time of the run when the code made the call. */
@@ -88,42 +86,43 @@ export class Call implements Source {
   /** Whether a program that has ended may have begun the next attempt. */
   mayHaveBegun = false
   #callers: readonly string[] | undefined
+  #resolve: (value: unknown) => void = ignore
   #reject: (error: unknown) => void = ignore
-  readonly #caller: Caller
 
-  constructor({ kind, count, name, scope }: Pick<Call, 'kind' | 'count' | 'name' | 'scope'>, caller: Caller) {
+  /** Returns the call whose promise this is. */
+  static of(promise: unknown): Call | undefined {
+    return (promise as { [CALL]?: Call } | undefined)?.[CALL]
+  }
+
+  constructor({ kind, count, name, scope }: Pick<Call, 'kind' | 'count' | 'name' | 'scope'>, rules: Rules) {
     this.scope = scope
-    this.#caller = caller
     this.key = callKey(kind, count, name)
     this.kind = kind
     this.name = name
     this.count = count
-    const keep = (resolve: Call['resolve'], reject: Call['reject']): void => {
-      this.resolve = resolve
+    this.promise = rules.promiseOf(this, (resolve, reject) => {
+      this.#resolve = resolve
       this.#reject = reject
-    }
-    this.promise = new Awaitable(keep).watch(this, (isAwaited) => caller.awaits(this, isAwaited))
+    })
+    Object.assign(this.promise, { [CALL]: this })
   }
 
   get isWait(): boolean {
     return this.kind === 'sleep' || this.kind === 'signal' || this.kind === 'until'
   }
 
-  get releases(): Releases {
-    return this.#caller.releases
-  }
-
-  combined(onValue: object, onError: object): void {
-    this.#caller.combined(this, onValue, onError)
-  }
-
   /** Notes the functions that await this call, for the stack of its error. The code of the run notices nothing. */
   async noteCallers(): Promise<void> {
-    this.#callers = await new Promise((found) => findCallers(this.resolve, found))
+    this.#callers = await new Promise((found) => findCallers(this.#resolve, found))
+  }
+
+  resolve(value: unknown): void {
+    this.outcome ??= 'resolved'
+    this.#resolve(value)
   }
 
   reject(error: unknown): void {
-    this.isRejected = true
+    this.outcome ??= 'rejected'
     this.#reject(withCallers(error, this.#callers ?? [], 'handler'))
     // The code may await the call later, or never.
     this.promise.catch(ignore)

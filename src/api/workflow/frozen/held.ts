@@ -1,8 +1,8 @@
 /** The signals that calls have taken, but that the code has not seen: a `Promise.all` has them, or the loser of a race. */
 
-import type { HistoryRecord } from '../history/record.ts'
-import type { Call } from './call.ts'
-import type { Inbox, Unread } from './inbox.ts'
+import type { Inbox, Unread } from '../replay/inbox.ts'
+import type { Signal } from '../replay/rules.ts'
+import type { FrozenCall as Call } from './awaitable.ts'
 
 /** A combinator that waits for all its members. */
 interface Group {
@@ -20,7 +20,7 @@ export class HeldSignals {
    * The signals that have gone to such waits without any effect on the run. The code may have read them, so they only
    * count as unread, and no other call gets them.
    */
-  readonly doubtful: HistoryRecord[] = []
+  readonly doubtful: Signal[] = []
   /** How many signals of each name are held or doubtful. */
   readonly counts: Map<string, number> = new Map()
   readonly #inbox: Inbox
@@ -48,14 +48,14 @@ export class HeldSignals {
     if (groups === undefined && unseen !== undefined && isDoubtful) this.doubt(unseen.signal)
     for (const group of groups ?? []) {
       if (unseen !== undefined) this.#hold(group, call, unseen)
-      if (call.isRejected && !group.isTolerant) for (const wait of group.waits) this.lost.add(wait)
+      if (call.outcome === 'rejected' && !group.isTolerant) for (const wait of group.waits) this.lost.add(wait)
       else if (--group.missing === 0) for (const { signal } of this.#release(group)) if (isDoubtful) this.doubt(signal)
     }
   }
 
-  doubt(signal: HistoryRecord): void {
+  doubt(signal: Signal): void {
     this.doubtful.push(signal)
-    this.#count(signal.subject, 1)
+    this.#count(signal.name, 1)
   }
 
   /** Gives back the signals of each lost group whose waits the code has all made again; without `asked`, all signals. */

@@ -1,6 +1,7 @@
 /** A part of a run that is cancelled as a whole: the run itself, a `run.scope`, or a single call. */
 
 import type { WallMillis } from '../../../base/time.ts'
+import type { Call } from './call.ts'
 
 export interface Cancellation {
   /** The encoded error. */
@@ -11,6 +12,10 @@ export interface Cancellation {
 export class Scope {
   /** The cancellation of this very scope. */
   own: Cancellation | undefined
+  /** In a function of `run.race`: the waits that have taken a signal. */
+  takers: Call[] | undefined
+  /** Whether waits of this scope were set aside. */
+  hasLosers = false
   readonly #parent: Scope | undefined
   readonly #isUncancellable: boolean
 
@@ -26,6 +31,11 @@ export class Scope {
   /** Whether its calls go on although the run fails. */
   get isProtected(): boolean {
     return this.#isUncancellable || this.#parent?.isProtected === true
+  }
+
+  /** This scope, and those around it. */
+  get path(): Scope[] {
+    return [this, ...(this.#parent?.path ?? [])]
   }
 
   isIn(other: Scope): boolean {

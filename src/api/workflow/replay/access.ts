@@ -13,7 +13,7 @@ import {
 } from '../../../base/argument.ts'
 import { checkedDuration, checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
 import { renamed } from '../../../base/former-names.ts'
-import type { WallMillis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { exponentialDelay } from '../../message/retry.ts'
@@ -33,6 +33,7 @@ import { checkedLabels } from '../history/labels.ts'
 import type { CallKind } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
 import { type CallDetails, DEFAULT_ATTEMPTS, type Work } from './call.ts'
+import { checkedMembers, type RacePorts, race } from './race.ts'
 import type { Handler, RequestKind, Requests } from './requests.ts'
 import { Scope } from './scope.ts'
 
@@ -60,6 +61,12 @@ export interface Calls {
   readonly version: number
   readonly now: WallMillis
   readonly requests: Requests
+  /** Whether the history is so long that the code should continue as new. */
+  readonly isLong: boolean
+  /** Whether the run has the rules of an earlier version. */
+  readonly isFrozen: boolean
+  /** The scope of the function in `run.race` that begins at this moment. */
+  beginning: Scope | undefined
   /** The labels that the code has set or removed. */
   readonly labels: Map<string, string | undefined>
   /** Whether the code has called `continueAsNew`. */
@@ -69,6 +76,8 @@ export interface Calls {
   draw(): number
   /** Returns whether the code may use its run now. Code that uses it at a wrong time is paused. */
   isInTurn(method: string, scope: Scope): boolean
+  /** Returns the result of a call that must not begin: its scope is cancelled, or the time is wrong. */
+  refusal(method: string, scope: Scope): Promise<never> | undefined
   call(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown>
   /** Returns the default id of the next child of this workflow. A fork has the children of its origin. */
   nextChild(workflow: string): { readonly id: string; readonly isAdopted: boolean }
@@ -78,6 +87,7 @@ export interface Calls {
   mark(scope: Scope, what: string): Uint8Array
   /** Like `mark`, but also rejects the calls. Rejects when the steps of the scope are undone. */
   cancel(scope: Scope): Promise<never>
+  drop: RacePorts['drop']
 }
 
 export class NextInput implements Continuation {
@@ -108,8 +118,8 @@ export class RunAccess implements WorkflowRun {
   get step(): WorkflowRun['step'] {
     return (name, run, options = NO_OPTIONS) => {
       checkLabel('the name of a step', name)
-      const work = workOf(run, options)
-      const scope = options.uncancellable === true ? new Scope(this.#scope, true) : this.#scope
+      const work = workOf(run, options, this.#calls.isFrozen)
+      const scope = work.isUncancellable ? new Scope(this.#scope, true) : this.#scope
       return this.#calls.call('step', name, scope, { work }) as Promise<never>
     }
   }
@@ -166,6 +176,30 @@ export class RunAccess implements WorkflowRun {
       checkFlag('uncancellable', uncancellable)
       return this.#enter(part, uncancellable)
     }
+  }
+
+  get race(): WorkflowRun['race'] {
+    return (given) => {
+      const calls = this.#calls
+      const begin: RacePorts['begin'] = (part, scope) => {
+        const outer = calls.beginning
+        calls.beginning = scope
+        try {
+          return part(new RunAccess(calls, scope) as never)
+        } finally {
+          calls.beginning = outer
+        }
+      }
+      const drop: RacePorts['drop'] = (loser) => calls.drop(loser)
+      const result = calls.refusal('race', this.#scope) ?? race(checkedMembers(given), this.#scope, { begin, drop })
+      // The code may await the race later, or never.
+      result.catch(() => {})
+      return result as Promise<never>
+    }
+  }
+
+  get shouldContinueAsNew(): WorkflowRun['shouldContinueAsNew'] {
+    return () => this.#calls.isLong
   }
 
   get child(): WorkflowRun['child'] {
@@ -237,8 +271,7 @@ export class RunAccess implements WorkflowRun {
   }
 
   #after(timeout: Duration = Number.POSITIVE_INFINITY): WallMillis {
-    const timeoutMs = checkedDurationOrInfinity('timeout', timeout)
-    return this.#calls.now + timeoutMs
+    return this.#calls.now + timeLeft('timeout', timeout, 0, this.#calls.isFrozen)
   }
 
   #endOf(time: Parameters<WorkflowRun['sleep']>[0]): WallMillis {
@@ -319,7 +352,7 @@ export function checkSignalName({ name: workflow, options }: WorkflowDefinition,
   throw invalidArgument(unknownName(`workflow '${workflow}' has no signal`, name, Object.keys(signals)))
 }
 
-function workOf<Result>(run: Work['run'], given: StepOptions<Result>): Work {
+function workOf<Result>(run: Work['run'], given: StepOptions<Result>, isFrozen: boolean): Work {
   const options = renamed(given, FORMER_STEP_OPTIONS)
   checkFunction('the function of a step', run)
   refuseUnknownOptions('run.step', options, STEP_OPTIONS)
@@ -327,9 +360,23 @@ function workOf<Result>(run: Work['run'], given: StepOptions<Result>): Work {
   const { attemptTimeout = Number.POSITIVE_INFINITY, heartbeatTimeout = Number.POSITIVE_INFINITY } = options
   checkIntegerOrInfinity('maxAttempts', maxAttempts, 1)
   if (typeof retry !== 'function') throw badArgument('retry', "a function, such as fixedDelay('1s')", retry)
-  const timeout = checkedDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+  const timeout = timeLeft('attemptTimeout', attemptTimeout, 1, isFrozen)
   const heartbeatTimeoutMs = checkedDurationOrInfinity('heartbeatTimeout', heartbeatTimeout, 1)
   if (undo !== undefined) checkFunction('undo', undo)
   checkFlag('uncancellable', uncancellable)
-  return { run, maxAttempts, retry, timeout, heartbeatTimeout: heartbeatTimeoutMs, undo, effect: '' }
+  return {
+    run,
+    maxAttempts,
+    retry,
+    timeout,
+    heartbeatTimeout: heartbeatTimeoutMs,
+    undo,
+    isUncancellable: uncancellable,
+    effect: '',
+  }
+}
+
+/** Reads the time until a deadline. One that has passed means now, but a run of an earlier version may have caught its refusal. */
+function timeLeft(name: string, given: Duration, least: Millis, isFrozen: boolean): Millis {
+  return Math.max(least, checkedDurationOrInfinity(name, given, isFrozen ? least : -LONGEST_MS))
 }

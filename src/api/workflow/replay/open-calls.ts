@@ -5,23 +5,16 @@ import type { WallMillis } from '../../../base/time.ts'
 import type { RunHistory } from '../history/history.ts'
 import { DELAYED_MS } from '../history/mail.ts'
 import { type CallKind, type NewRecord, parseCall } from '../history/record.ts'
-import type { Releases } from './awaitable.ts'
-import { Call, type CallDetails, type Caller } from './call.ts'
-import { HeldSignals } from './held.ts'
+import type { Call } from './call.ts'
 import { Inbox } from './inbox.ts'
-import { Races } from './races.ts'
 import type { Scope } from './scope.ts'
 
-export class OpenCalls implements Caller {
+export class OpenCalls {
   /** The calls that the code may await, by their keys. */
   readonly open: Map<string, Call> = new Map()
   readonly inbox: Inbox = new Inbox()
   /** The open calls of `run.until`. */
   readonly conditions: Set<Call> = new Set()
-  /** The calls of this turn. */
-  made: Call[] = []
-  /** Undefined until the code uses a combinator. Most runs never do, and weak maps slow the garbage collector. */
-  races: Races | undefined
   /** The keys of the waits whose stored deadlines the replay has passed. */
   readonly announced: Set<string> = new Set()
   /** How often the code was continued. */
@@ -30,8 +23,6 @@ export class OpenCalls implements Caller {
   readonly #losers = new Map<string, Call>()
   readonly #counts = new Map<string, number>()
   readonly #history: RunHistory
-  #held: HeldSignals | undefined
-  #releases: Releases | undefined
   /** The open waits that have no place in `#deadlines` yet, and those whose deadlines the history lacks. */
   readonly #fresh = new Set<Call>()
   readonly #unstored = new Set<Call>()
@@ -41,19 +32,11 @@ export class OpenCalls implements Caller {
     this.#history = history
   }
 
-  get held(): HeldSignals {
-    this.#held ??= new HeldSignals(this.inbox)
-    return this.#held
-  }
-
-  get releases(): Releases {
-    this.#releases ??= new WeakMap()
-    return this.#releases
-  }
-
-  /** The open calls and the losers. */
-  get all(): Call[] {
-    return [...this.open.values(), ...this.#losers.values()]
+  /** The open calls and the losers of a scope. */
+  within(scope: Scope): Call[] {
+    return [...this.open.values(), ...(scope.hasLosers ? this.#losers.values() : [])].filter((call) =>
+      call.scope.isIn(scope),
+    )
   }
 
   get(key: string): Call | undefined {
@@ -70,36 +53,39 @@ export class OpenCalls implements Caller {
     return count <= this.countOf(kind, name)
   }
 
-  begin(kind: CallKind, name: string, scope: Scope, details: CallDetails): Call {
-    const count = this.countOf(kind, name) + 1
-    this.#counts.set(kind + name, count)
-    const call = Object.assign(new Call({ kind, count, name, scope }, this), details)
-    this.made.push(call)
+  begin(call: Call): void {
+    this.#counts.set(call.kind + call.name, call.count)
     this.#open(call)
-    return call
   }
 
-  close(call: Call): void {
+  close(call: Call, keepsDeadline = false): void {
     this.open.delete(call.key)
     if (!call.isWait) return
     this.#losers.delete(call.key)
-    for (const calls of [this.conditions, this.#fresh, this.#unstored]) calls.delete(call)
-    if (call.deadline !== undefined) this.#deadlines.remove(call.deadline)
+    for (const calls of [this.conditions, this.#unstored]) calls.delete(call)
     if (call.kind === 'signal') this.inbox.remove(call)
+    if (keepsDeadline) return
+    this.#fresh.delete(call)
+    if (call.deadline !== undefined) this.#deadlines.remove(call.deadline)
+    call.deadline = undefined
   }
 
-  awaits(call: Call, isAwaited: boolean): void {
-    if (!call.isWait) return
-    if (isAwaited && this.#losers.delete(call.key)) this.#open(call)
-    else if (!isAwaited && this.open.has(call.key)) {
-      this.close(call)
-      this.#losers.set(call.key, call)
-    }
+  /** A wait that has lost takes no signal, and wakes no run. Its time still passes, as the records show it. */
+  setAside(call: Call, keepsDeadline = true): void {
+    if (!call.isWait || !this.open.has(call.key)) return
+    this.close(call, keepsDeadline)
+    this.#losers.set(call.key, call)
+    for (const scope of call.scope.path) scope.hasLosers = true
   }
 
-  combined(call: Call, onValue: object, onError: object): void {
-    this.races ??= new Races(this)
-    this.races.combined(call, onValue, onError)
+  reopen(call: Call): void {
+    if (this.#losers.delete(call.key)) this.#open(call)
+  }
+
+  /** Makes the signal that a wait has taken unread again. */
+  putBack(call: Call): void {
+    if (call.taken !== undefined) this.inbox.put(call.taken)
+    call.taken = undefined
   }
 
   /** Lets the deadlines of the new waits count, when these have found no signal that was there before. */
@@ -127,10 +113,10 @@ export class OpenCalls implements Caller {
     if (this.#unstored.size === 0) return []
     const waits = [...this.#unstored]
     this.#unstored.clear()
-    return waits.map(({ key, until }) => ({ type: 'wait', subject: key, began: until }))
+    return waits.map(({ key, until }) => ({ type: 'wait', call: key, deadline: until }))
   }
 
-  /** Returns the open wait with the earliest deadline, if that has come by this time. */
+  /** Returns the wait with the earliest deadline, if that has come by this time. */
   dueAt(time: WallMillis): Call | undefined {
     return this.#deadlines.lowest <= time ? this.#deadlines.peek() : undefined
   }
@@ -144,9 +130,10 @@ export class OpenCalls implements Caller {
   }
 
   #time(call: Call): void {
-    const stored = this.#history.find({ type: 'wait', subject: call.key })
+    const stored = this.#history.find({ type: 'wait', call: call.key })
     if (stored === undefined) this.#unstored.add(call)
-    else call.until = stored.began
+    else call.until = stored.deadline
+    if (call.deadline !== undefined) return
     // The code comes to a wait that has begun earlier, as after a deploy, so a signal may be too late already.
     if (this.announced.has(call.key)) call.deadline = this.#deadlines.add(call, call.until)
     else this.#fresh.add(call)

@@ -43,6 +43,12 @@ export class Undoing {
     if (call.work?.undo !== undefined) this.#undoable.push({ call, work: call.work, value })
   }
 
+  /** Whether a scope has steps with an `undo`, which are done or under way. */
+  concerns(scope: Scope): boolean {
+    const calls = [...this.#undoable.map(({ call }) => call), ...this.#ports.open.values()]
+    return calls.some((call) => call.work?.undo !== undefined && call.scope.isIn(scope))
+  }
+
   /** Forgets the steps so far, which belong to the origin of a fork. */
   disown(): void {
     this.#undoable = []
@@ -78,8 +84,15 @@ export class Undoing {
     return true
   }
 
-  #undo({ call, work, value }: Undoable, scope: Scope, cause: Uint8Array): Promise<boolean> {
-    const undone = this.#ports.beginUndo(call.name, new Scope(scope, true), {
+  #undo(step: Undoable, scope: Scope, cause: Uint8Array): Promise<boolean> {
+    return this.#ports.beginUndo(step.call.name, new Scope(scope, true), this.workOf(step, cause)).then(
+      () => true,
+      () => false,
+    )
+  }
+
+  workOf({ call, work, value }: Undoable, cause: Uint8Array): Work {
+    return {
       ...work,
       run: (context) => work.undo?.(this.#ports.values.decode(value) as never, context),
       maxAttempts: Math.max(work.maxAttempts, DEFAULT_ATTEMPTS),
@@ -87,10 +100,6 @@ export class Undoing {
       undo: undefined,
       effect: `undo ${call.key}`,
       cause: this.#ports.errorOf(cause),
-    })
-    return undone.then(
-      () => true,
-      () => false,
-    )
+    }
   }
 }

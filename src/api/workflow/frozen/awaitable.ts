@@ -6,6 +6,10 @@
  * then passes the same resolving function to the `then` of all members that can settle it.
  */
 
+import type { Call } from '../replay/call.ts'
+
+export type FrozenCall = Call & { readonly promise: Awaitable }
+
 type Handler<Value> = ((value: never) => Value | PromiseLike<Value>) | null | undefined
 
 /** For each resolving function, the functions that release the promises which can call it. */

@@ -4,14 +4,16 @@
  */
 
 import { invalidArgument } from '../../../base/argument.ts'
+import { assert, required } from '../../../base/assert.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { validate } from '../../data/schema.ts'
-import { OPEN_CALLS_LIMIT } from '../definition/limits.ts'
+import { LONG_HISTORY, OPEN_CALLS_LIMIT } from '../definition/limits.ts'
 import type { ErrorClass, WorkflowDefinition } from '../definition/workflow.ts'
 import { type Child, cancelledError, type End } from '../history/changes.ts'
+import { sizeOf } from '../history/codec.ts'
 import type { Head } from '../history/head.ts'
 import { isCounted, RUN_TICKET, type RunHistory } from '../history/history.ts'
 import {
@@ -20,22 +22,44 @@ import {
   callTitle,
   type HistoryRecord,
   isInert,
-  isMailed,
   isOutcome,
   type NewRecord,
+  type OutcomeType,
+  RULES_VERSION,
   recordOf,
 } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
 import { type Calls, NextInput, RunAccess } from './access.ts'
-import type { Call, CallDetails, Work } from './call.ts'
-import type { Unread } from './inbox.ts'
+import { Call, type CallDetails, type Work } from './call.ts'
+import { Losers } from './losers.ts'
 import { OpenCalls } from './open-calls.ts'
 import { Requests, synchronous } from './requests.ts'
+import type { RulePorts, Rules } from './rules.ts'
 import { type Cancellation, Scope } from './scope.ts'
 import { Undoing } from './undoing.ts'
 
 /** Code that catches so many refusals after a cancellation would loop for ever. It is abandoned. */
 const MOST_REFUSALS = OPEN_CALLS_LIMIT
+const FIRST_TYPES: ReadonlySet<string> = new Set(['fork', 'ask', 'permit', 'spawn'])
+
+/**
+ * The states of the code, each with those that may follow it. `queued` waits for its place. `returned` has a result or a
+ * next input, and still takes a cancellation. `undoing` has failed or is cancelled.
+ */
+const NEXT = {
+  queued: ['running', 'undoing'],
+  running: ['returned', 'undoing'],
+  returned: ['undoing'],
+  undoing: ['undone'],
+  undone: [],
+} as const
+
+/** `failure` is the error with which the run will end. From then on, steps get no further attempts. */
+type State =
+  | { readonly name: 'queued' | 'running'; readonly ending?: undefined; readonly failure?: undefined }
+  | { readonly name: 'returned'; readonly ending: End | NextInput; readonly failure?: undefined }
+  | { readonly name: 'undoing'; readonly ending?: undefined; readonly failure: Cancellation }
+  | { readonly name: 'undone'; readonly ending: End; readonly failure: Cancellation }
 
 export interface ReplayPorts {
   readonly definition: WorkflowDefinition
@@ -48,7 +72,9 @@ export interface ReplayPorts {
   /** Calls the code in an async context of its own. */
   readonly enter: (work: () => void) => void
   /** Called when the code does something without a record that has caused it. */
-  readonly strayed: () => void
+  readonly strayed?: () => void
+  readonly warn?: RulePorts['warn']
+  readonly frozenRules: (version: number, ports: RulePorts) => Rules
 }
 
 export class Replay implements Calls {
@@ -57,6 +83,7 @@ export class Replay implements Calls {
   readonly id: string
   readonly version: number
   readonly calls: OpenCalls
+  readonly rules: Rules
   /** The calls without an outcome, by their keys. */
   readonly open: ReadonlyMap<string, Call>
   readonly requests: Requests = new Requests(this)
@@ -70,24 +97,24 @@ export class Replay implements Calls {
   progress: Uint8Array = NO_BYTES
   input: unknown
   hasBegun = false
-  hasCodeEnded = false
   isContinued = false
-  /** The error with which the run will end. From then on, steps get no further attempts. */
-  failure: Cancellation | undefined
+  beginning: Scope | undefined
   /** The latest failure of a step that is tried again, or of an `undo`. */
-  trouble: HistoryRecord | undefined
+  trouble: HistoryRecord<'retry' | 'failed'> | undefined
   /** Why the code does not fit the history. */
   divergence: TroupeError | undefined
   readonly #ports: ReplayPorts
   readonly #root = new Scope()
   /** The uncancellable scopes under way. They may make calls after a failure of the code. */
   readonly #protected = new Set<Scope>()
-  #ending: End | NextInput | undefined
+  #state: State = { name: 'queued' }
+  /** The code may use its run only in a turn. It is `reading` in a query, a validator or a condition. */
+  #activity: 'idle' | 'turn' | 'reading' = 'idle'
+  /** The steps that the code has got, and their size. A fork and each replay count the same. */
+  readonly #length = { steps: 0, bytes: 0 }
   #random: SeededRandom | undefined
-  #isTurn = false
   /** Whether the next record has ended a wait already. */
   #isLookingAhead = false
-  #isReading = false
   #isCancelled = false
   #refusals = 0
 
@@ -99,6 +126,27 @@ export class Replay implements Calls {
     this.version = ports.head.version
     this.calls = new OpenCalls(ports.history)
     this.open = this.calls.open
+    const { history, warn = () => {} } = ports
+    const rulePorts = { calls: this.calls, history, warn, owe: (record: NewRecord) => this.#owe(record) }
+    this.rules = history.rules < RULES_VERSION ? ports.frozenRules(history.rules, rulePorts) : new Losers(rulePorts)
+    if (history.rules > RULES_VERSION)
+      this.divergence = new TroupeError('VERSION_SKEW', `a newer Troupe has begun ${this.name}: upgrade this program`)
+  }
+
+  get isFrozen(): boolean {
+    return this.rules.frozen !== undefined
+  }
+
+  get isLong(): boolean {
+    return this.#length.steps >= LONG_HISTORY.steps || this.#length.bytes >= LONG_HISTORY.bytes
+  }
+
+  get hasCodeEnded(): boolean {
+    return this.#state.name !== 'queued' && this.#state.name !== 'running'
+  }
+
+  get failure(): Cancellation | undefined {
+    return this.#state.failure
   }
 
   get name(): string {
@@ -115,12 +163,12 @@ export class Replay implements Calls {
 
   /** How the run ends, once nothing else is left to do. */
   get ending(): End | NextInput | undefined {
-    return this.undoing.scopes.size === 0 ? this.#ending : undefined
+    return this.undoing.scopes.size === 0 ? this.#state.ending : undefined
   }
 
   /** Whether the code has returned, and the run goes on with a fresh history. */
   get isRenewing(): boolean {
-    return this.#ending instanceof NextInput
+    return this.#state.ending instanceof NextInput
   }
 
   /** Whether no code of the run will read a further signal. */
@@ -138,34 +186,36 @@ export class Replay implements Calls {
    * record comes first, whether or not a program has noticed it in time.
    */
   async advance(): Promise<void> {
-    const record = this.#ports.history.records[this.position]
-    if (record === undefined) return
+    assert(this.#activity === 'idle', 'a replay takes one record at a time')
+    const record = required(this.#ports.history.records[this.position], 'the next record of a replay')
     const isEvent = isCounted(record) || record.type === 'cancel'
     if (isEvent && !record.isFormer) this.oweDeadlines()
-    if (record.type === 'wait') this.calls.announced.add(record.subject)
+    if (record.type === 'wait') this.calls.announced.add(record.call)
     // A signal counts only when a call takes it, and the record of a wait that has ended only tells people of that.
-    const isNews = record.type !== 'signal' && (!isOutcome(record) || this.calls.get(record.subject) !== undefined)
+    const isNews = record.type !== 'signal' && (!isOutcome(record) || this.calls.get(record.call) !== undefined)
     const due = (isEvent && isNews) || this.#isLookingAhead ? this.#dueBefore(record) : undefined
     this.#isLookingAhead = due !== undefined
-    if (due === undefined) this.position++
+    if (due === undefined) this.#pass(record)
     if (isInert(record)) return
     this.now = Math.max(this.now, record.at)
     // This precedes the turn, whose microtasks must keep their order in each replay.
     for (const call of this.#failingCalls(record, due)) await call.noteCallers()
-    this.#isTurn = true
+    this.#activity = 'turn'
     if (due === undefined) this.#take(record)
     else this.#expire(due)
     // One signal at a time, so that it can decide a race before the next one finds its call.
     do {
       this.calls.turn++
       await this.#ports.settled()
-      this.calls.races?.endTurn(this.hasCodeEnded && this.#protected.size === 0, record.isFormer)
-      this.calls.made = []
-    } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.calls.races?.revive())
+      this.rules.endTurn(record, this.hasCodeEnded && this.#protected.size === 0)
+    } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.rules.frozen?.revive())
     // A loop of waits that are over at once must not keep the record from the code.
     if (due === undefined) this.calls.time()
-    this.#isTurn = false
-    if (this.hasBegun && !this.hasCodeEnded && this.open.size === 0 && !this.undoing.isStuck)
+    this.#activity = 'idle'
+    const { name } = this.#state
+    assert(name !== 'queued' || this.open.size === 0, 'code that has not begun has no calls')
+    assert(name !== 'undone' || !this.undoing.scopes.has(this.#root), 'an undone run has no step left to undo')
+    if (name === 'running' && this.open.size === 0 && !this.undoing.isStuck)
       this.#stray('awaits something other than the run')
   }
 
@@ -176,22 +226,30 @@ export class Replay implements Calls {
   /** Takes the failed attempts that only the head has. */
   takeNotes(): void {
     for (const note of this.#ports.history.notes)
-      if (note.type === 'retry' && note.number > (this.open.get(note.subject)?.attempts ?? note.number))
+      if (note.type === 'retry' && note.attempt > (this.open.get(note.call)?.attempts ?? note.attempt))
         this.#outcome(note)
   }
 
   /** The record of a wait whose time is over. */
-  expiryOf({ key: subject, name, began, until, otherwise }: Call): NewRecord {
-    if (otherwise !== undefined) return { type: 'done', subject, began }
-    const message = `${callTitle(subject)} did not come within its \`timeout\` of ${until - began} ms`
-    const value = this.values.encodeError(new TroupeError('TIMEOUT', message, { details: { signal: name } }))
-    return { type: 'failed', subject, began, value }
+  expiryOf({ key: call, name, began, until, otherwise }: Call): NewRecord<'done' | 'failed'> {
+    if (otherwise !== undefined) return { type: 'done', call, attempt: 0, began, value: NO_BYTES }
+    const message = `${callTitle(call)} did not come within its \`timeout\` of ${until - began} ms`
+    const error = this.values.encodeError(new TroupeError('TIMEOUT', message, { details: { signal: name } }))
+    return { type: 'failed', call, attempt: 0, began, error }
+  }
+
+  refusal(method: string, scope: Scope): Promise<never> | undefined {
+    if (!this.isInTurn(method, scope)) return new Promise(() => {})
+    if (this.beginning !== undefined && !scope.isIn(this.beginning))
+      throw invalidArgument(
+        `a function in \`run.race\` has called \`${method}\` of an outer \`run\`, which the race cannot cancel: use the \`run\` that the function gets`,
+      )
+    return scope.cancellation && this.#refuse(scope.cancellation.error)
   }
 
   call(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown> {
-    if (!this.isInTurn(kind, scope)) return new Promise(() => {})
-    const { cancellation } = scope
-    if (cancellation !== undefined) return this.#refuse(cancellation.error)
+    const refusal = this.refusal(kind, scope)
+    if (refusal !== undefined) return refusal
     if (this.open.size >= OPEN_CALLS_LIMIT)
       throw new TroupeError(
         'TOO_LARGE',
@@ -207,24 +265,25 @@ export class Replay implements Calls {
   isInTurn(method: string, scope: Scope): boolean {
     this.#checkChange(method)
     const isAlive = !this.hasCodeEnded || this.#outlastsCode(scope)
-    if (!this.#isTurn && isAlive)
+    if (this.#activity === 'idle' && isAlive)
       this.#stray(`has called \`run.${method}\` inside a step, or after it awaited something other than the run`)
-    return this.#isTurn && isAlive
+    return this.#activity === 'turn' && isAlive
   }
 
   read<Result>(look: () => Result): Result {
-    this.#isReading = true
+    const former = this.#activity
+    this.#activity = 'reading'
     try {
       return look()
     } finally {
-      this.#isReading = false
+      this.#activity = former
     }
   }
 
   show(progress: Uint8Array): void {
     this.#checkChange('progress')
     this.progress = progress
-    if (!this.#isTurn) this.#ports.strayed()
+    if (this.#activity === 'idle') this.#ports.strayed?.()
   }
 
   draw(): number {
@@ -235,8 +294,8 @@ export class Replay implements Calls {
   nextChild(workflow: string): { readonly id: string; readonly isAdopted: boolean } {
     const { history, head } = this.#ports
     const count = this.calls.countOf('child', workflow) + 1
-    const adopted = history.find({ type: 'adopt', subject: callKey('child', count, workflow) })
-    if (adopted !== undefined) return { id: (this.values.decode(adopted.value) as Child).id, isAdopted: true }
+    const adopted = history.find({ type: 'adopt', call: callKey('child', count, workflow) })
+    if (adopted !== undefined) return { id: (this.values.decode(adopted.child) as Child).id, isAdopted: true }
     const id = `${this.id.slice(0, 200).toWellFormed()}/${workflow}-${count}-${head.nonce.toString(36)}`
     return { id, isAdopted: false }
   }
@@ -263,9 +322,17 @@ export class Replay implements Calls {
     throw this.errorOf(error)
   }
 
-  answered(answer: NewRecord): void {
-    if (this.#isTurn) this.#owe(answer)
-    else if (!this.hasCodeEnded) this.#stray(`has awaited something other than the run for update '${answer.subject}'`)
+  /** The end of the run, or of a scope around the race, deals with its losers. */
+  drop(loser: Scope): Promise<unknown> | undefined {
+    if (loser.cancellation !== undefined || !this.isInTurn('race', loser)) return undefined
+    const undone = this.cancel(loser).catch(() => {})
+    for (const wait of loser.takers ?? []) if (wait.scope.cancellation !== undefined) this.calls.putBack(wait)
+    return this.undoing.concerns(loser) ? undone : undefined
+  }
+
+  answered(answer: NewRecord<'answer'>): void {
+    if (this.#activity === 'turn') this.#owe(answer)
+    else if (!this.hasCodeEnded) this.#stray(`has awaited something other than the run for update '${answer.name}'`)
   }
 
   errorOf(value: Uint8Array, classes: readonly ErrorClass[] = []): unknown {
@@ -274,9 +341,20 @@ export class Replay implements Calls {
 
   /** Ends the waits that a finished part of the code has left behind, because an undoing would wait for them. */
   #dropWaits(scope: Scope): void {
-    const isLeft = (call: Call): boolean =>
-      call.scope.isIn(scope) && ![...this.#protected].some((other) => call.scope.isIn(other))
-    for (const call of this.calls.all) if (call.isWait && isLeft(call)) this.calls.close(call)
+    for (const call of this.calls.within(scope))
+      if (call.isWait && ![...this.#protected].some((other) => call.scope.isIn(other))) this.calls.close(call)
+  }
+
+  #enter(state: State): void {
+    const allowed: readonly string[] = NEXT[this.#state.name]
+    assert(allowed.includes(state.name), `code that is ${this.#state.name} may become ${state.name}`)
+    this.#state = state
+  }
+
+  #pass(record: HistoryRecord): void {
+    this.position++
+    if (isCounted(record)) this.#length.steps++
+    if (isCounted(record) || record.type === 'answer') this.#length.bytes += sizeOf(record)
   }
 
   #owe(record: NewRecord): void {
@@ -284,7 +362,7 @@ export class Replay implements Calls {
   }
 
   #checkChange(method: string): void {
-    if (this.#isReading)
+    if (this.#activity === 'reading')
       throw invalidArgument(
         `a query, a validator or a condition has called \`run.${method}\`: let it only read variables`,
       )
@@ -297,8 +375,10 @@ export class Replay implements Calls {
   }
 
   #begin(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown> {
-    const call = this.calls.begin(kind, name, scope, details)
+    const count = this.calls.countOf(kind, name) + 1
+    const call = Object.assign(new Call({ kind, count, name, scope }, this.rules), details)
     call.began = this.now
+    this.calls.begin(call)
     return call.promise
   }
 
@@ -312,44 +392,49 @@ export class Replay implements Calls {
     return new Promise(() => {})
   }
 
-  #failingCalls({ type, subject }: HistoryRecord, due: Call | undefined): readonly Call[] {
+  #failingCalls(record: HistoryRecord, due: Call | undefined): readonly Call[] {
     if (due !== undefined) return due.otherwise === undefined ? [due] : []
-    if (type === 'cancel') return [...this.calls.all]
-    const call = type === 'failed' ? this.calls.get(subject) : undefined
+    if (record.type === 'cancel') return this.calls.within(this.#root)
+    const call = record.type === 'failed' ? this.calls.get(record.call) : undefined
     return call === undefined ? [] : [call]
   }
 
   #take(record: HistoryRecord): void {
-    const { type, subject } = record
-    if (isOutcome(record) || type === 'spawn' || type === 'sent') this.#outcome(record)
-    else if (type === 'start') this.#start(record)
-    else if (type === 'permit' && subject === RUN_TICKET) this.#beginCode()
-    else if (type === 'cancel') this.#cancel(record)
+    const { type } = record
+    if (isOutcome(record)) this.#outcome(record)
+    else if (type === 'spawn' || type === 'sent') this.#callOf(record.call)
+    else if (type === 'start') this.#start(record.value)
+    else if (type === 'permit' && record.call === RUN_TICKET) this.#beginCode()
+    else if (type === 'cancel') this.#cancel(record.error)
     else if (type === 'resume') this.undoing.resume()
-    else if (type === 'taken') this.calls.held.doubt(record)
+    else if (type === 'taken') this.rules.doubt(record)
     else if (type === 'fork') this.#disown()
     else if (type === 'update')
-      this.#ports.enter(() => this.requests.take(record) || this.#diverge(`update '${subject}'`))
+      this.#ports.enter(() => this.requests.take(record) || this.#diverge(`update '${record.name}'`))
     else if (type === 'signal') this.calls.inbox.put({ signal: record, position: this.position })
   }
 
-  /** Returns a wait whose time was over before this record. Version 0.3.0 has ended waits only with their own records. */
+  /** Returns a wait whose time was over before this record. */
   #dueBefore(record: HistoryRecord): Call | undefined {
-    const { type, isFormer } = record
-    const at = isMailed(record) ? -record.began : record.at
-    const { history } = this.#ports
-    const due = isFormer ? undefined : this.calls.dueAt(type === 'signal' ? at - 1 : at)
-    if (due === undefined || this.position >= history.formerLength) return due
-    return history.find({ type: 'done', subject: due.key })?.isFormer === false ? due : undefined
+    const at = ('sentAt' in record && record.sentAt) || record.at
+    const due = this.calls.dueAt(record.type === 'signal' ? at - 1 : at)
+    return due && this.rules.frozen?.endsBefore(due, record, this.position) !== false ? due : undefined
   }
 
   #giveSignal(): boolean {
-    const { next } = this.calls.inbox
-    if (next === undefined) return false
-    const due = this.#dueBefore(next)
-    const match = due === undefined ? this.calls.inbox.take() : undefined
+    const { inbox } = this.calls
+    const { unread: [taken] = [], waiting = [] } = inbox.next ?? {}
+    if (taken === undefined) return false
+    const due = this.#dueBefore(taken.signal)
     if (due !== undefined) this.#expire(due)
-    else if (match !== undefined) this.#close(match.call, match.taken).resolve(this.values.decode(next.value))
+    if (due !== undefined) return true
+    const value = this.values.decode(taken.signal.value)
+    const call = this.rules.takerOf(taken.signal, value, waiting)
+    if (call === undefined) return true
+    inbox.take(call.name)
+    call.taken = taken
+    for (const scope of call.scope.path) scope.takers?.push(call)
+    this.#close(call).resolve(value)
     return true
   }
 
@@ -375,26 +460,20 @@ export class Replay implements Calls {
   #expire(call: Call): void {
     const expiry = this.expiryOf(call)
     this.oweDeadlines()
-    this.#owe(expiry)
+    if (this.open.has(call.key)) this.#owe(expiry)
     this.#outcome(recordOf(expiry, this.now))
   }
 
-  #start({ value }: HistoryRecord): void {
+  #start(value: Uint8Array): void {
     this.input = this.values.decode(value)
     // A run with a limit begins with its permit. A fork has results before it asks for one.
-    const first = this.#ports.history.records.find(
-      (each) =>
-        each.type === 'fork' ||
-        each.type === 'ask' ||
-        each.type === 'permit' ||
-        each.type === 'spawn' ||
-        isOutcome(each),
-    )
-    if (first?.subject !== RUN_TICKET) this.#beginCode()
+    const first = this.#ports.history.records.find((each) => FIRST_TYPES.has(each.type) || isOutcome(each))
+    if (first === undefined || !('call' in first) || first.call !== RUN_TICKET) this.#beginCode()
   }
 
   #beginCode(): void {
-    if (this.hasBegun || this.hasCodeEnded) return
+    if (this.#state.name !== 'queued') return
+    this.#enter({ name: 'running' })
     this.hasBegun = true
     this.#ports.enter(() => void this.#runCode())
   }
@@ -403,7 +482,7 @@ export class Replay implements Calls {
     const { history } = this.#ports
     try {
       // The code gets its own copy of the input, which it may change.
-      const input = this.values.decode(history.records[0]?.value ?? NO_BYTES)
+      const input = this.values.decode(history.find({ type: 'start' })?.value ?? NO_BYTES)
       const result = await this.definition.code(new RunAccess(this, this.#root) as never, input as never)
       if (result instanceof NextInput) this.#codeEnded(result)
       else if (this.isContinued) this.#stray('has not returned the result of `run.continueAsNew`', 'add `return`')
@@ -425,66 +504,69 @@ export class Replay implements Calls {
 
   #codeEnded(ending: End | NextInput | undefined, failure?: Uint8Array): void {
     if (this.hasCodeEnded) return
-    if (!this.#isTurn) {
+    if (this.#activity === 'idle') {
       this.#stray('has ended after it awaited something other than the run')
       return
     }
-    this.hasCodeEnded = true
     this.#dropWaits(this.#root)
     const error = this.cancellation?.error ?? failure
-    if (error === undefined) this.#ending = ending
+    if (error === undefined) this.#enter({ name: 'returned', ending: required(ending, 'the end of the code') })
     else void this.#unwind(error)
   }
 
-  /** A cancellation with a value is a failure, such as the end of the run's `timeout`. */
-  #cancel({ value }: HistoryRecord): void {
-    const error = value.length > 0 ? value : this.values.encodeError(cancelledError(this.name, 'cancelled'))
+  /** A cancellation with an error is a failure, such as the end of the run's `timeout`. */
+  #cancel(given: Uint8Array): void {
+    this.#isCancelled = given.length === 0
+    const error = this.#isCancelled ? this.values.encodeError(cancelledError(this.name, 'cancelled')) : given
     this.#root.own = { error, at: this.now }
-    this.#isCancelled = value.length === 0
     this.#rejectCancelled(this.#root)
-    if (!this.hasBegun) this.#codeEnded(undefined)
-    else if (this.hasCodeEnded) void this.#unwind(error)
+    if (this.#state.name === 'queued' || this.#state.name === 'returned') void this.#unwind(error)
   }
 
   /** Steps and children stay open until they have ended. */
   #rejectCancelled(scope: Scope): void {
-    for (const call of this.calls.all) {
+    for (const call of this.calls.within(scope)) {
       const { cancellation } = call.scope
-      if (cancellation === undefined || !call.scope.isIn(scope)) continue
+      if (cancellation === undefined) continue
       call.reject(this.errorOf(cancellation.error))
       if (call.isWait) this.calls.close(call)
     }
   }
 
   async #unwind(error: Uint8Array): Promise<void> {
-    if (this.failure !== undefined) return
-    this.#ending = undefined
-    this.failure = { error, at: this.now }
-    const state = this.#isCancelled ? 'cancelled' : 'failed'
+    const failure = { error, at: this.now }
+    const ending: End = { state: this.#isCancelled ? 'cancelled' : 'failed', value: error }
+    this.#enter({ name: 'undoing', failure })
     await this.undoing.undo(this.#root, error)
-    this.#ending = { state, value: error }
+    this.#enter({ name: 'undone', failure, ending })
   }
 
-  #outcome(record: HistoryRecord): void {
-    const { type, subject, number, until, value } = record
-    const call = this.calls.get(subject)
-    // A wait may have ended in another way before its time was over.
-    if (call === undefined && !this.calls.wasMade(subject)) this.#diverge(callTitle(subject))
-    if (call === undefined || !isOutcome(record)) return
+  /** Returns undefined if the call has ended, as a wait may before its time is over. */
+  #callOf(key: string): Call | undefined {
+    const call = this.calls.get(key)
+    if (call === undefined && !this.calls.wasMade(key)) this.#diverge(callTitle(key))
+    return call
+  }
+
+  #outcome(record: HistoryRecord<OutcomeType>): void {
+    const { type } = record
+    const call = this.#callOf(record.call)
+    if (call === undefined) return
     call.mayHaveBegun = false
     if (type === 'retry' || (type === 'failed' && call.kind === 'undo')) this.trouble = record
-    else if (this.trouble?.subject === subject || call.kind === 'undo') this.trouble = undefined
-    if (type === 'retry') Object.assign(call, { attempts: number, until, isBusy: false })
-    else if (type === 'failed') this.#close(call).reject(this.errorOf(value, call.child?.definition.options.errors))
+    else if (this.trouble?.call === call.key || call.kind === 'undo') this.trouble = undefined
+    if (type === 'retry') Object.assign(call, { attempts: record.attempt, until: record.nextAt, isBusy: false })
+    else if (type === 'failed')
+      this.#close(call).reject(this.errorOf(record.error, call.child?.definition.options.errors))
     else {
-      this.undoing.done(call, value)
-      this.#close(call).resolve(value.length === 0 ? call.otherwise?.value : this.values.decode(value))
+      this.undoing.done(call, record.value)
+      this.#close(call).resolve(record.value.length === 0 ? call.otherwise?.value : this.values.decode(record.value))
     }
   }
 
-  #close(call: Call, taken?: Unread): Call {
+  #close(call: Call): Call {
     this.calls.close(call)
-    this.calls.races?.answered(call, taken)
+    this.rules.answered(call)
     return call
   }
 
@@ -501,6 +583,6 @@ export class Replay implements Calls {
 
   #stray(what: string, remedy = 'await only calls of `run`, and move other work into steps'): void {
     this.divergence ??= new TroupeError('DIVERGED', `the code of workflow '${this.definition.name}' ${what}: ${remedy}`)
-    this.#ports.strayed()
+    this.#ports.strayed?.()
   }
 }

@@ -4,7 +4,7 @@ import type { HistoryRecord } from '../history/record.ts'
 import type { Call } from './call.ts'
 
 export interface Unread {
-  readonly signal: HistoryRecord
+  readonly signal: HistoryRecord<'signal'>
   readonly position: number
 }
 
@@ -21,25 +21,21 @@ export class Inbox {
   /** The boxes that have both a signal and a call. */
   readonly #matches = new Set<Box>()
 
-  /** The oldest signal for which a call waits. */
-  get next(): HistoryRecord | undefined {
-    return this.#matches.size === 0 ? undefined : this.#oldest?.unread[0]?.signal
-  }
-
-  get #oldest(): Box | undefined {
+  /** The box with the oldest signal for which a call waits. */
+  get next(): Box | undefined {
     const ageOf = ({ unread }: Box): number => unread[0]?.position ?? 0
-    return [...this.#matches].sort((one, other) => ageOf(one) - ageOf(other))[0]
+    return this.#matches.size === 0 ? undefined : [...this.#matches].sort((one, other) => ageOf(one) - ageOf(other))[0]
   }
 
   /** The signals that no call has taken, the oldest first. */
-  get unread(): HistoryRecord[] {
+  get unread(): HistoryRecord<'signal'>[] {
     const all = [...this.#boxes.values()].flatMap(({ unread }) => unread)
     return all.sort((one, other) => one.position - other.position).map(({ signal }) => signal)
   }
 
   /** Adds a signal, which may be one that a call gives back. */
   put(added: Unread): void {
-    this.#change(added.signal.subject, ({ unread }) =>
+    this.#change(added.signal.name, ({ unread }) =>
       unread.splice(unread.findLastIndex(({ position }) => position < added.position) + 1, 0, added),
     )
   }
@@ -53,18 +49,9 @@ export class Inbox {
     this.#change(call.name, ({ waiting }) => waiting.includes(call) && waiting.splice(waiting.indexOf(call), 1))
   }
 
-  /**
-   * Takes the oldest signal for which a call waits. The latest turn of the code comes first, because a call of an earlier
-   * one may belong to an async function that has lost a race.
-   */
-  take(): { readonly call: Call; readonly taken: Unread } | undefined {
-    const box = this.#oldest
-    const latest = box?.waiting.at(-1)?.turn
-    const call = box?.waiting.find(({ turn }) => turn === latest)
-    const taken = box?.unread.shift()
-    if (call === undefined || taken === undefined) return undefined
-    this.remove(call)
-    return { call, taken }
+  /** Takes the oldest signal with this name. */
+  take(name: string): void {
+    this.#change(name, ({ unread }) => unread.shift())
   }
 
   #change(name: string, change: (box: Box) => unknown): void {

@@ -1,0 +1,183 @@
+/**
+ * The rules of new runs. A signal goes to the oldest wait, as it would in plain JavaScript, with two exceptions:
+ *
+ * 1. A wait takes no signal while it has no listener, and all combinators that have it as a member have settled.
+ * 2. A `Promise.all` of signals replaces one with the same signals that has lost.
+ */
+
+import type { HistoryRecord } from '../history/record.ts'
+import { Awaitable, type Combinator, type Settle, type Watcher } from './awaitable.ts'
+import type { Call } from './call.ts'
+import type { Executor, RulePorts, Rules, Signal } from './rules.ts'
+
+type Wait = Call & { readonly promise: Awaitable }
+
+export class Losers implements Rules, Watcher {
+  readonly #ports: RulePorts
+  /** The combinators that this turn has made, and those whose last member it has resolved. */
+  readonly #made: Combinator[] = []
+  readonly #completed: Combinator[] = []
+  /** Each `Promise.all` that has lost, by the names of its signals. */
+  readonly #lost = new Map<string, Combinator[]>()
+  /** The waits that have taken a signal for a `Promise.all` which the code may not have read. */
+  readonly #holding = new Set<Wait>()
+  readonly #earlier: Signal[] = []
+  #hasCalled = false
+
+  constructor(ports: RulePorts) {
+    this.#ports = ports
+  }
+
+  get doubtful(): Signal[] {
+    const held = [...this.#holding].flatMap((wait) => (wait.promise.listeners === 0 && wait.taken?.signal) || [])
+    return [...this.#earlier, ...held]
+  }
+
+  doubt(signal: Signal): void {
+    this.#earlier.push(signal)
+  }
+
+  get held(): string[] {
+    return this.doubtful.map(({ name }) => name)
+  }
+
+  promiseOf(call: Call, executor: Executor): Promise<unknown> {
+    this.#hasCalled = true
+    return new Awaitable(executor).watch(call, this)
+  }
+
+  used(call: Call): void {
+    this.#ports.calls.reopen(call)
+  }
+
+  joined(member: Awaitable, onValue: Settle, onError: Settle, name: () => string): readonly [Settle, Settle] {
+    const last = this.#made.at(-1)
+    const isLast = last !== undefined && (last.onValue === onValue || last.onError === onError)
+    const combinator: Combinator = isLast ? last : { name: name(), onValue, onError, members: [], missing: 0, last }
+    // The functions that two members share tell the same as the stack, also where that has another form.
+    if (isLast) combinator.name = last.onError !== onError ? 'any' : last.onValue === onValue ? 'race' : 'all'
+    else this.#made.push(combinator)
+    combinator.missing++
+    combinator.members.push(member)
+    member.combinators.push(combinator)
+    const passing = (settle: Settle, isDecisive: () => boolean) => (outcome: unknown) => {
+      if (isDecisive()) this.#settle(combinator)
+      else if (--combinator.missing === 0) this.#completed.push(combinator)
+      return settle(outcome)
+    }
+    return [passing(onValue, () => isRace(combinator)), passing(onError, () => /^(race|all)$/.test(combinator.name))]
+  }
+
+  takerOf(signal: Signal, value: unknown, waiting: readonly Call[]): Call | undefined {
+    const { calls, history } = this.#ports
+    const oldest = waiting.reduce((one, other) => (one.count < other.count ? one : other)) as Wait
+    const takers = history.takers.get(signal.id)?.map((key) => calls.get(key))
+    const recorded = takers?.find((call) => call?.name === signal.name)
+    const open = openOf(oldest)
+    const isRaced = open?.every(isRace) === true
+    if (isRaced && (recorded === undefined ? !open.some((race) => wins(race, value)) : recorded !== oldest))
+      return void calls.setAside(oldest)
+    if (waiting.length > 1 && oldest.promise.isOutrun)
+      this.#ports.warn(
+        `signal '${signal.name}' has gone to an older wait, whose \`then\` has lost a race: use \`run.race\``,
+      )
+    this.#ports.owe({ type: 'took', call: (recorded ?? oldest).key, id: signal.id })
+    return recorded ?? oldest
+  }
+
+  answered(call: Call): void {
+    const open = call.taken && openOf(call as Wait)
+    if (open?.length === 1 && open[0]?.name === 'all') this.#holding.add(call as Wait)
+  }
+
+  endTurn(_record: HistoryRecord, isOver: boolean): void {
+    // Only a listener of a `Promise.all` can have let the code go on in the turn that has completed it.
+    for (const all of this.#completed.splice(0))
+      if (all.hasLost !== true || this.#hasCalled || isOver)
+        for (const wait of signalsOf(all)) this.#holding.delete(wait)
+    this.#hasCalled = false
+    for (const all of this.#lost.size === 0 ? [] : this.#made) this.#replace(all)
+    this.#made.length = 0
+    for (const wait of isOver ? this.#holding : [])
+      if (wait.promise.combinators.every(({ missing }) => missing > 0)) this.#putBack(wait)
+  }
+
+  #settle(combinator: Combinator): void {
+    if (combinator.isSettled) return
+    this.#release(combinator)
+    for (const { source, listeners } of combinator.members.filter((member) => member.source?.promise !== member))
+      if (listeners === 0 && isRace(combinator)) (source as Wait).promise.isOutrun = true
+    if (!isRace(combinator)) this.#lose(combinator)
+    // JavaScript hides the other members of a race. Each `Promise.all` since the turn's last race counts as one.
+    else for (let all = combinator.last; all !== undefined && !isRace(all); all = all.last) this.#lose(all)
+  }
+
+  #release(combinator: Combinator): void {
+    combinator.isSettled = true
+    for (const wait of waitsOf(combinator)) if (openOf(wait)?.length === 0) this.#ports.calls.setAside(wait)
+  }
+
+  #lose(all: Combinator): void {
+    if (all.name !== 'all' || all.missing === 0 || all.hasLost || signalsOf(all).length === 0) return
+    all.hasLost = true
+    this.#lost.set(namesOf(all), [...(this.#lost.get(namesOf(all)) ?? []), all])
+  }
+
+  #replace(all: Combinator): void {
+    const losers = all.name === 'all' ? this.#lost.get(namesOf(all)) : undefined
+    // A loser of this turn may be newer.
+    const isOlder = (loser: Combinator): boolean => this.#made.indexOf(loser) < this.#made.indexOf(all)
+    for (const loser of losers?.filter(isOlder) ?? []) {
+      losers?.splice(losers.indexOf(loser), 1)
+      this.#release(loser)
+      for (const wait of signalsOf(loser)) if (openOf(wait)?.length === 0) this.#putBack(wait)
+    }
+  }
+
+  #putBack(wait: Wait): void {
+    if (this.#holding.delete(wait) && wait.promise.listeners === 0) this.#ports.calls.putBack(wait)
+  }
+}
+
+function isRace({ name }: Combinator): boolean {
+  return name === 'race' || name === 'any'
+}
+
+/** Returns the combinators that may still use a wait; undefined if it has a listener, or may get its first one. */
+function openOf({ promise: { listeners, combinators } }: Wait): Combinator[] | undefined {
+  return listeners > 0 || combinators.length === 0 ? undefined : combinators.filter(({ isSettled }) => !isSettled)
+}
+
+/** The waits that are members themselves. */
+function waitsOf({ members }: Combinator): Wait[] {
+  return members.flatMap((member) =>
+    member.source?.isWait && member.source.promise === member ? member.source : [],
+  ) as Wait[]
+}
+
+function signalsOf(all: Combinator): Wait[] {
+  return waitsOf(all).filter(({ kind }) => kind === 'signal')
+}
+
+function namesOf(all: Combinator): string {
+  return JSON.stringify(
+    signalsOf(all)
+      .map(({ name }) => name)
+      .sort(),
+  )
+}
+
+/**
+ * Lets a value win a race, unless a member that is no call of the run has won it. The resolving function of a promise
+ * reads `then` at once, but only if the promise is not resolved yet.
+ */
+function wins({ onValue }: Combinator, value: unknown): boolean {
+  let isOpen = false
+  const then = (resolve: Settle): unknown => resolve(value)
+  const get = (): typeof then => {
+    isOpen = true
+    return then
+  }
+  onValue(Object.defineProperty({}, 'then', { get }))
+  return isOpen
+}
