@@ -84,7 +84,8 @@ describe.skipIf(Postgres.programs() === undefined)('a broker beside PostgreSQL (
       expect(await late.health(LONG_TIMEOUT)).toEqual({ isReady: true, isWritable: false, reasons })
       // SQS has no topics, so that loop reads from PostgreSQL.
       if (name !== 'sqs' && !batch.signal.aborted) await once(batch.signal, 'abort')
-      await batch.commit()
+      const refusal = await batch.commit().catch(({ code }: { readonly code: string }) => code)
+      expect(refusal).toBe(name === 'sqs' ? undefined : 'FENCED')
       void read('early', { [Symbol.asyncIterator]: () => loop })
 
       await server.restart()

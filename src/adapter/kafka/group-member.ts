@@ -10,7 +10,6 @@ import type { Millis } from '../../base/time.ts'
 import { aborted } from '../../call/aborts.ts'
 import type { DenialRetry } from '../../call/denial.ts'
 import { orAborted, pauseUnlessAborted } from '../../call/pause.ts'
-import { Outages } from '../shared/group/outages.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import type { KafkaCluster } from './cluster.ts'
 import type { Place } from './protocol/call.ts'
@@ -58,7 +57,6 @@ const LEAVE_MS: Millis = 2000
 const DENIED_MS: Millis = 500
 
 export class KafkaGroupMember {
-  readonly outages: Outages
   readonly #cluster: KafkaCluster
   readonly #options: MemberOptions
   readonly #events: MemberEvents
@@ -77,7 +75,6 @@ export class KafkaGroupMember {
 
   /** @param purpose a name for the connections that no other member uses */
   constructor(cluster: KafkaCluster, purpose: string, options: MemberOptions, events: MemberEvents) {
-    this.outages = new Outages(options.sessionMs)
     this.#cluster = cluster
     this.#purpose = purpose
     this.#options = options
@@ -186,7 +183,7 @@ export class KafkaGroupMember {
       this.#session = setTimeout(() => this.#lose(), Math.max(0, from + sessionMs - performance.now()))
       await pauseUnlessAborted(REAL_TIME, sessionMs / 3, signal)
       from = performance.now()
-      await this.outages.watch(this.#cluster.ask({ group }, heartbeat(membership), signal, this.#purpose))
+      await this.#cluster.ask({ group }, heartbeat(membership), signal, this.#purpose)
       this.#isKnown = true
       // Stop here if the session has ended while no broker answered.
       if (this.#membership !== membership) return

@@ -5,7 +5,6 @@ import type { DenialRetry } from '../../call/denial.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
 import type { Position } from '../../contract/contract.ts'
 import { groupDeleted } from '../../contract/errors.ts'
-import type { Outages } from '../shared/group/outages.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import type { OpenTopic, TopicCatalog, WantedTopic } from './catalog.ts'
 import type { KafkaCluster } from './cluster.ts'
@@ -58,10 +57,6 @@ export class GroupSource {
 
   get denials(): DenialRetry | undefined {
     return this.#options.denials
-  }
-
-  get outages(): Outages | undefined {
-    return this.#member?.outages
   }
 
   /** Tells the reader which partitions to read, until `end` is called. */

@@ -7,7 +7,6 @@ import type { RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { batchLost } from '../../contract/errors.ts'
 import { topicDeleted } from '../shared/errors.ts'
 import type { OpenFeeds } from '../shared/feeds.ts'
-import type { Outages } from '../shared/group/outages.ts'
 import type { KafkaCluster } from './cluster.ts'
 import { type Cursor, Fetcher } from './fetcher.ts'
 import { ownTopic } from './names.ts'
@@ -27,7 +26,6 @@ export interface ReadingParts {
 
 /** Decides which partitions a subscription reads. */
 export interface Source {
-  readonly outages?: Outages | undefined
   readonly denials: DenialRetry | undefined
   /**
    * Calls `read` and `lose` until the signal aborts. If this function rejects, the subscription ends with that error.
@@ -157,7 +155,6 @@ export class KafkaSubscription {
       records: records.map((record) => this.#parts.format.fromKafka(record, name, partition)),
       lag: behind <= 0 ? { records: 0, ms: 0 } : { records: behind, ms: Math.max(0, Date.now() - (oldest?.time ?? 0)) },
       lost: lost.signal,
-      hadOutage: source.outages?.fromNow(),
       commit: async (options) => {
         options.signal?.throwIfAborted()
         if (source.commit === undefined) return

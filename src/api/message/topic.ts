@@ -224,9 +224,8 @@ export interface TopicBatch<Value> {
   /** Aborts with `LEASE_LOST` when another member takes over the partition. */
   readonly signal: AbortSignal
   /**
-   * Marks this batch and all earlier ones as done. Fails with `FENCED` when another member has taken over the
-   * partition. Without a `timeout`, an outage does not fail it: it tries again, and resolves without effect if the
-   * outage has taken the partition away. Then `signal` has aborted, and the records come again.
+   * Marks this batch and all earlier ones as done, and resolves once the group has stored that. Without a `timeout`, it
+   * waits through an outage. Fails with `FENCED` if this member has lost the partition, which a long outage also causes.
    */
   commit(options?: CallOptions<Duration>): Promise<void>
 }

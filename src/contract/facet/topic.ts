@@ -111,10 +111,7 @@ export interface RecordBatch {
   readonly lag: { readonly records: number; readonly ms: Millis }
   /** Aborts with `LEASE_LOST` when another member takes over the partition. */
   readonly lost: AbortSignal
-  /**
-   * Tells whether an outage of the engine has disturbed the group since this batch was read. Troupe then lets the loop
-   * go on after `FENCED`. Omit this function if the driver cannot tell.
-   */
+  /** @deprecated Troupe does not call this function: omit it. */
   readonly hadOutage?: (() => boolean) | undefined
   /**
    * Marks this batch and all earlier ones as done. Rejects with `FENCED` when another member has taken over the

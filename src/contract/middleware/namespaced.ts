@@ -141,7 +141,6 @@ function batchIn(batch: RecordBatch, names: Namespace): RecordBatch {
     get lost() {
       return batch.lost
     },
-    hadOutage: batch.hadOutage,
     commit: (options) => batch.commit(options),
   }
 }

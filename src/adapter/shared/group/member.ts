@@ -12,7 +12,6 @@ import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { batchLost, closed, groupDeleted } from '../../../contract/errors.ts'
 import { REAL_TIME } from '../time.ts'
 import { denialRetry } from '../warning.ts'
-import { Outages } from './outages.ts'
 import { GroupRecord, type TextStore } from './record.ts'
 import {
   balanced,
@@ -51,6 +50,8 @@ export interface GroupOptions {
 /** The offsets that the next write of the state contains. */
 interface Commits {
   readonly offsets: Map<number, number>
+  /** The partitions that this member has lost while the write was waiting. It may own them again by then. */
+  readonly lost: Set<number>
   /** Resolves with the state after the write. */
   readonly written: Promise<GroupState | undefined>
 }
@@ -58,7 +59,6 @@ interface Commits {
 type Change = (state: GroupState | undefined) => GroupState | undefined
 
 export class AdapterGroupMember {
-  readonly outages: Outages = new Outages(SESSION_MS)
   readonly #id = randomUUID()
   readonly #options: GroupOptions
   readonly #record: GroupRecord
@@ -91,7 +91,7 @@ export class AdapterGroupMember {
       this.#starts = await this.#options.starts(signal)
     while (!signal.aborted) {
       const from = performance.now()
-      const state = await this.outages.watch(this.#change((present) => this.#turn(present)))
+      const state = await this.#change((present) => this.#turn(present))
       if (state === undefined || signal.aborted) return
       this.#group = state.id
       this.#denials.admitted()
@@ -134,10 +134,10 @@ export class AdapterGroupMember {
     const refusal = batchLost({ topic: this.#options.topic, partition })
     if (!this.#own.has(partition)) throw refusal
     this.#commits ??= this.#beginCommits()
-    const { offsets, written } = this.#commits
+    const { offsets, lost, written } = this.#commits
     offsets.set(partition, Math.max(offset, offsets.get(partition) ?? 0))
     const state = await written
-    if (state?.id !== this.#group || state?.partitions[partition]?.owner !== this.#id) throw refusal
+    if (lost.has(partition) || state?.id !== this.#group || state?.partitions[partition]?.owner !== this.#id) throw refusal
   }
 
   /** Leaves the group. Resolves when others can have its partitions. Rejects if the signal aborts before. */
@@ -165,11 +165,13 @@ export class AdapterGroupMember {
   /** Writes all offsets that are committed until the change before this one has ended. */
   #beginCommits(): Commits {
     const offsets = new Map<number, number>()
+    const lost = new Set<number>()
     const written = this.#change((state) => {
       this.#commits = undefined
+      for (const partition of lost) offsets.delete(partition)
       return state?.id === this.#group && state !== undefined ? committed(state, this.#id, offsets) : state
     })
-    return { offsets, written }
+    return { offsets, lost, written }
   }
 
   /** Renews this member, removes silent ones, and moves partitions. */
@@ -208,6 +210,10 @@ export class AdapterGroupMember {
   }
 
   #lose(partitions: readonly number[]): void {
-    for (const partition of partitions) if (this.#own.delete(partition)) this.#options.lost(partition)
+    for (const partition of partitions) {
+      if (!this.#own.delete(partition)) continue
+      if (!this.#ending.signal.aborted) this.#commits?.lost.add(partition)
+      this.#options.lost(partition)
+    }
   }
 }

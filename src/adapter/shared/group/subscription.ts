@@ -5,6 +5,7 @@ import type { Millis } from '../../../base/time.ts'
 import type { Feed } from '../../../call/feed.ts'
 import { orAborted } from '../../../call/pause.ts'
 import type { CallOptions, Position, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
+import { batchLost } from '../../../contract/errors.ts'
 import type { Calls } from '../calls.ts'
 import type { OpenFeeds } from '../feeds.ts'
 import { REAL_TIME } from '../time.ts'
@@ -113,6 +114,9 @@ class GroupSubscription {
     taken()
     const { topic, partition, records } = batch
     const next = Number(records.at(-1)?.offset ?? -1n) + 1
+    // The member may own the partition again, after another one has handled this batch.
+    const commit = (): Promise<void> =>
+      lost.aborted ? Promise.reject(batchLost(batch)) : this.#member.commit(partition, next)
     return {
       topic,
       partition,
@@ -122,9 +126,7 @@ class GroupSubscription {
       get lag() {
         return batch.lag
       },
-      hadOutage: this.#member.outages.fromNow(),
-      commit: (options: CallOptions) =>
-        this.#parts.calls.run(options, (end) => orAborted(this.#member.commit(partition, next), end), LATE),
+      commit: (options: CallOptions) => this.#parts.calls.run(options, (end) => orAborted(commit(), end), LATE),
     }
   }
 }

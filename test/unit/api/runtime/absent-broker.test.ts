@@ -76,21 +76,52 @@ test.each(['drain', 'close'] as const)(
   },
 )
 
-test('the commit of a batch outlasts an outage, unless it has a timeout, and still fails after a takeover', async () => {
+/** A topic with two records, whose commits end with these codes one after the other. `'lost'` also takes the partition. */
+async function committing(codes: (Code | 'lost')[]) {
   const pair = new EnginePair()
   const real = pair.broker.topics as Topics
-  const codes: Code[] = ['TIMEOUT', 'UNREACHABLE', undefined, 'TIMEOUT', 'FENCED', 'TIMEOUT', 'FENCED']
   const subscribe: Topics['subscribe'] = (...args) =>
     mapStream(
       () => real.subscribe(...args),
-      (batch) => ({ ...batch, commit: () => failWith(codes.shift()) }),
+      (batch) => {
+        const lost = new AbortController()
+        const commit = () => {
+          const code = codes.shift()
+          if (code === 'lost') lost.abort(new TroupeError('LEASE_LOST', 'the test says so'))
+          return failWith(code === 'lost' ? 'UNREACHABLE' : code)
+        }
+        return { ...batch, lost: lost.signal, commit }
+      },
     )
   const topic = pair.open({}, { topics: { ...pair.broker, topics: { ...real, subscribe } } }).topic(events)
-  await pair.during(topic.publish(1))
+  await pair.during(topic.publishAll([1, 2]))
+  return { pair, topic }
+}
+
+test('the commit of a batch outlasts an outage, unless it has a timeout', async () => {
+  const { pair, topic } = await committing(['TIMEOUT', 'UNREACHABLE', undefined, 'TIMEOUT'])
   const { value: batch } = await pair.during(topic.subscribe({ group: 'g' })[Symbol.asyncIterator]().next())
   await pair.during(batch.commit())
-  await pair.during(batch.commit())
-  expect(pair.warnings).toEqual([expect.stringContaining('reads it again')])
   await expect(batch.commit({ timeout: 1 })).rejects.toMatchObject({ code: 'TIMEOUT' })
-  await expect(batch.commit()).rejects.toMatchObject({ code: 'FENCED' })
+})
+
+const TAKEOVERS: readonly { readonly codes: readonly (Code | 'lost')[]; readonly outcome: string }[] = [
+  { codes: ['FENCED'], outcome: 'failed' },
+  { codes: ['UNREACHABLE', 'FENCED'], outcome: 'failed' },
+  { codes: ['lost'], outcome: 'failed' },
+  { codes: ['OUTCOME_UNKNOWN', 'UNREACHABLE', 'FENCED'], outcome: 'unknown' },
+  { codes: ['OUTCOME_UNKNOWN', 'lost'], outcome: 'unknown' },
+]
+
+test.each(TAKEOVERS)('the commit of a batch fails with FENCED after $codes', async ({ codes, outcome }) => {
+  const { pair, topic } = await committing([...codes])
+  const { value: batch } = await pair.during(topic.subscribe({ group: 'g' })[Symbol.asyncIterator]().next())
+  await expect(pair.during(batch.commit())).rejects.toMatchObject({ code: 'FENCED', outcome })
+})
+
+test.each(TAKEOVERS)('a loop with `autoCommit` continues after $codes', async ({ codes }) => {
+  const { pair, topic } = await committing([...codes])
+  const loop = topic.subscribe({ group: 'g', batch: 1, autoCommit: true })[Symbol.asyncIterator]()
+  await pair.during(loop.next())
+  expect(await pair.during(loop.next())).toMatchObject({ value: { records: [{ value: 2 }] } })
 })

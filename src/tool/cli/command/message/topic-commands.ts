@@ -2,6 +2,7 @@
 
 import { type TopicBatch, type TopicRecord, type TroupeTopic, topicPattern } from '../../../../api/message/topic.ts'
 import { defined, invalidArgument, unknownName } from '../../../../base/argument.ts'
+import { isTroupeError } from '../../../../base/error.ts'
 import type { GroupOffsets, NamedTopic, Position } from '../../../../contract/contract.ts'
 import { matchesPattern, recordsBehind } from '../../../../contract/convention/topic.ts'
 import { offsetOf, topicNamed } from '../../../operation/dataset.ts'
@@ -175,13 +176,18 @@ async function* tailTopics(client: Client, line: CommandLine, terminal: Terminal
       for (const record of batch.records.slice(0, printed))
         yield { json: record, text: () => recordText(record, isPattern) }
       // Commit the batch only if all its records were printed: without a commit, the others are delivered again.
-      if (printed === batch.records.length) await batch.commit()
+      if (printed === batch.records.length) await batch.commit().catch(throwUnlessFenced)
       left -= printed
       if (left <= 0) break
     }
   } catch (error) {
     if (!signal.aborted) throw error
   }
+}
+
+/** If this member has lost a partition, its group reads the batch again. */
+function throwUnlessFenced(error: unknown): void {
+  if (!isTroupeError(error, 'FENCED')) throw error
 }
 
 async function batchesOf(

@@ -1,7 +1,11 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { describe, expect, test } from 'vitest'
-import { defineQueue, defineTopic, fixedDelay } from '../../../../../../src/entry/index.ts'
+import { required } from '../../../../../../src/base/assert.ts'
+import { mapStream } from '../../../../../../src/call/map-stream.ts'
+import { batchLost } from '../../../../../../src/contract/errors.ts'
+import { facetDriver } from '../../../../../../src/contract/first-contract.ts'
+import { defineQueue, defineTopic, fixedDelay, memoryDriver } from '../../../../../../src/entry/index.ts'
 import { run } from '../../../../../../src/tool/cli/run.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
@@ -400,6 +404,21 @@ describe('topics', () => {
     expect(terminal.out.map((line) => line.split('\t')[0]).sort()).toEqual(['shop.orders', 'shop.prices'])
     expect(terminal.errors).toEqual([])
     expect(await terminal.run('topic tail shop.* --group g')).toBe(2)
+  })
+
+  test('`troupe topic tail` continues after its group has given a partition to another member', async () => {
+    const driver = facetDriver(memoryDriver())
+    const topics = required(driver.topics, 'the topics of the memory driver')
+    const subscribe = topics.subscribe.bind(topics)
+    topics.subscribe = (...args) =>
+      mapStream(
+        () => subscribe(...args),
+        (batch) => ({ ...batch, commit: () => Promise.reject(batchLost(batch)) }),
+      )
+    const terminal = new FakeTerminal({ driver })
+    await terminal.troupe.topic(defineTopic<string>('orders')).publishAll(['a', 'b'])
+    expect(await terminal.run('topic tail orders --group audit --limit 2')).toBe(0)
+    expect(terminal.out).toHaveLength(2)
   })
 
   test('`troupe topic tail` says when a pattern matches no topic, and waits for one', async () => {
