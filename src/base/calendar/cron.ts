@@ -1,9 +1,9 @@
 import { Cron } from 'croner'
 import { badArgument, nearestName } from '../argument.ts'
 import { messageOf } from '../error.ts'
-import { daysOf, isCalendar, neverFires, readCalendar } from './calendar.ts'
+import { type Calendar, daysOf, isCalendar, neverFires, readCalendar } from './calendar.ts'
 import { civilOf } from './civil.ts'
-import { PlainCrons } from './plain-cron.ts'
+import { PlainCrons, readField } from './plain-cron.ts'
 
 const SECOND_MICROS = 1_000_000
 const DAY_SECONDS = 86_400
@@ -75,7 +75,8 @@ export class CronTimes {
  * name, or `''` for UTC. Throws `INVALID_ARGUMENT` if either is invalid.
  *
  * When the clocks change, a time of day that is skipped fires right after the gap, and one that comes twice fires the
- * first time. An expression with a wildcard in its time of day is an interval, as in Vixie cron: it keeps its pace.
+ * first time. An expression with a wildcard in its time of day is an interval, as in Vixie cron: it keeps its pace. So
+ * is an expression or calendar that lists all hours.
  */
 export function planCron(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
   if (isCalendar(spec)) return planCalendar(spec, timeZone, afterMicros, count)
@@ -87,10 +88,11 @@ export function planCron(spec: string, timeZone: string, afterMicros: number, co
   return (namesTimes(spec) ? planNamedTimes : planFields)(spec, timeZone, afterMicros, count)
 }
 
-/** Whether the fields for the time of day have no wildcard. */
+/** Whether the fields for the time of day have no wildcard, and leave out an hour. */
 function namesTimes(spec: string): boolean {
   const fields = spec.trim().split(/\s+/)
-  return fields.slice(0, fields.length === 5 ? 2 : 3).every((field) => !/[*?@]/.test(field))
+  const time = fields.slice(0, fields.length === 5 ? 2 : 3)
+  return time.every((field) => !/[*?@]/.test(field)) && readField(time.at(-1) ?? '', 0, 23)?.length !== 24
 }
 
 /** Lists the times that the zone's clocks show, as if they never changed, and gives each of them one moment. */
@@ -119,15 +121,25 @@ function planCalendar(spec: string, timeZone: string, afterMicros: number, count
   const plain = new PlainCrons()
   // Use a set, because two times of a calendar become one if the clocks skip both.
   const times = new Set<number>()
+  const hourly = hourlyCron(calendar)
   // Begin a day earlier, because it may still be the day before in the calendar's time zone.
   for (const day of daysOf(calendar, Math.floor(afterMicros / DAY_MICROS) - 1)) {
     if (times.size >= count) break
-    for (const minute of calendar.minutes) {
-      const time = plain.momentOf(day * DAY_MICROS + minute * 60 * SECOND_MICROS, timeZone)
-      if (time > afterMicros) times.add(time)
-    }
+    const momentOf = (minute: number): number => plain.momentOf((day * DAY_SECONDS + minute * 60) * SECOND_MICROS, timeZone)
+    const [start, end] = [momentOf(0), momentOf(24 * 60)]
+    const ofDay =
+      hourly === undefined || end - start === DAY_MICROS
+        ? calendar.minutes.map(momentOf)
+        : planFields(hourly, timeZone, start - 1, 2 * calendar.minutes.length).filter((time) => time < end)
+    for (const time of ofDay) if (time > afterMicros) times.add(time)
   }
   return [...times].filter(Number.isSafeInteger).slice(0, count)
+}
+
+/** The cron expression for a calendar's times of day, if they are the same in all hours. */
+function hourlyCron({ minutes }: Calendar): string | undefined {
+  const ofHour = new Set(minutes.map((minute) => minute % 60))
+  return minutes.length === 24 * ofHour.size ? `${[...ofHour].join(',')} * * * *` : undefined
 }
 
 function planFields(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {

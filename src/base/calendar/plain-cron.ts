@@ -145,7 +145,7 @@ function numbered(field: string, names: readonly string[], first: number): strin
 }
 
 /** The values of a cron field, ascending; undefined if the field is left to the calendar library. */
-function readField(field: string, low: number, high: number): readonly number[] | undefined {
+export function readField(field: string, low: number, high: number): readonly number[] | undefined {
   const values = new Set<number>()
   for (const part of field.split(',')) {
     const [text, from, to, step] = PART.exec(part) ?? []

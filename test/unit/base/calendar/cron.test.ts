@@ -82,6 +82,39 @@ describe('the next times of a cron', () => {
     ])
   })
 
+  const HOURS = Array.from({ length: 24 }, (_, hour) => String(hour).padStart(2, '0'))
+  test.each([
+    '15,45 0-23 * * *',
+    '15,45 0-23/1 * * *',
+    '15,45 0-11,12-23 * * *',
+    '15,45 0-22/2,1-23/2 * * *',
+    `15,45 ${HOURS.join(',')} * * *`,
+    '0 15,45 0-23 * * *',
+    '0 15,45 0-23 * * * 2026',
+    `every day at ${HOURS.map((hour) => `${hour}:15, ${hour}:45`).join(', ')}`,
+  ])('a schedule that lists all hours keeps its pace when the clocks change: %s', (spec) => {
+    for (const [timeZone, after] of [
+      ['Europe/Berlin', '2026-03-28T23:15:00Z'],
+      ['Europe/Berlin', '2026-10-24T23:15:00Z'],
+      ['Europe/Berlin', '2026-10-25T01:15:00Z'],
+      ['America/Santiago', '2026-04-05T01:45:00Z'],
+      ['America/Santiago', '2026-09-06T02:45:00Z'],
+    ] as const) {
+      const halfHours = Array.from({ length: 6 }, (_, at) => micros(after) + (at + 1) * 1_800_000_000)
+      expect(planCron(spec, timeZone, micros(after), 6)).toEqual(halfHours)
+    }
+  })
+
+  test.each([
+    '30 0-22 * * *',
+    `every day at ${HOURS.map((hour) => (hour === '23' ? '23:00' : `${hour}:30`)).join(', ')}`,
+  ])('a schedule whose hours differ fires once in the repeated hour: %s', (spec) => {
+    expect(next(spec, 'Europe/Berlin', '2026-10-25T00:00:00Z', 2)).toEqual([
+      '2026-10-25T00:30:00Z',
+      '2026-10-25T02:30:00Z',
+    ])
+  })
+
   test('a cron expression for a day that never comes has no next times', () => {
     expect(next('0 0 30 2 *', 'Europe/Berlin', '2026-01-01T00:00:00Z')).toEqual([])
     expect(next('0 0 0 1 1 * 2020', 'UTC', '2026-01-01T00:00:00Z')).toEqual([])
@@ -160,7 +193,7 @@ test.each([
 ])('a plan does not visit each second of an hour that is %s', (_, after, times) => {
   const search = vi.spyOn(Cron.prototype, 'nextRuns')
   onTestFinished(() => search.mockRestore())
-  const plan = planCron('0-59 0-59 0-23 * * *', 'Europe/Berlin', Date.parse(after) * 1000, 2)
+  const plan = planCron('0-59 0-59 0-22 * * *', 'Europe/Berlin', Date.parse(after) * 1000, 2)
   expect(plan).toEqual(times.map((time) => Date.parse(time) * 1000))
   expect([1, 2]).toContain(search.mock.calls.length)
 })
