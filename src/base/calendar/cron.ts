@@ -125,7 +125,8 @@ function planCalendar(spec: string, timeZone: string, afterMicros: number, count
   // Begin a day earlier, because it may still be the day before in the calendar's time zone.
   for (const day of daysOf(calendar, Math.floor(afterMicros / DAY_MICROS) - 1)) {
     if (times.size >= count) break
-    const momentOf = (minute: number): number => plain.momentOf((day * DAY_SECONDS + minute * 60) * SECOND_MICROS, timeZone)
+    const momentOf = (minute: number): number =>
+      plain.momentOf((day * DAY_SECONDS + minute * 60) * SECOND_MICROS, timeZone)
     const [start, end] = [momentOf(0), momentOf(24 * 60)]
     const ofDay =
       hourly === undefined || end - start === DAY_MICROS

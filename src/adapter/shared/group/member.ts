@@ -137,7 +137,8 @@ export class AdapterGroupMember {
     const { offsets, lost, written } = this.#commits
     offsets.set(partition, Math.max(offset, offsets.get(partition) ?? 0))
     const state = await written
-    if (lost.has(partition) || state?.id !== this.#group || state?.partitions[partition]?.owner !== this.#id) throw refusal
+    if (lost.has(partition) || state?.id !== this.#group || state?.partitions[partition]?.owner !== this.#id)
+      throw refusal
   }
 
   /** Leaves the group. Resolves when others can have its partitions. Rejects if the signal aborts before. */
