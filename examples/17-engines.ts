@@ -55,16 +55,19 @@ troupe.queue(reports).work(async ({ headers }, { set }) => {
   set(reported, firing, ((await troupe.map(reported).get(firing))?.value ?? 0) + 1)
 })
 
-// A group may get a record twice, so it only sets keys.
 const books = new AbortController()
-const booking = (async () => {
-  for await (const batch of troupe.topic(deliveries).subscribe({ group: 'books', signal: books.signal })) {
-    await Promise.all(batch.records.map(({ value }) => troupe.map(delivered).set(value, 1)))
-    await batch.commit()
+
+/** Books the deliveries. A group may get a record twice, so it only sets keys. */
+async function book(): Promise<void> {
+  const batches = troupe.topic(deliveries).subscribe({ group: 'books', autoCommit: true, signal: books.signal })
+  try {
+    for await (const { records } of batches) {
+      await Promise.all(records.map(({ value }) => troupe.map(delivered).set(value, 1)))
+    }
+  } catch (error) {
+    if (!books.signal.aborted) throw error
   }
-})().catch((error: unknown) => {
-  if (!books.signal.aborted) throw error
-})
+}
 
 /** Places the next order, unless there are enough. Resolves with the number of orders. */
 function place(): Promise<number> {
@@ -87,11 +90,13 @@ async function sumOf(map: typeof packed): Promise<number> {
   return sum
 }
 
-let placed = await place()
-for (; placed < Number(ORDERS); placed = await place()) await sleep(20)
-while ((await sumOf(delivered)) < placed || (await sumOf(reported)) === 0) await sleep(100)
-console.log(`placed ${placed}, packed ${await sumOf(packed)}, delivered ${await sumOf(delivered)}`)
+async function sell(): Promise<void> {
+  let placed = await place()
+  for (; placed < Number(ORDERS); placed = await place()) await sleep(20)
+  while ((await sumOf(delivered)) < placed || (await sumOf(reported)) === 0) await sleep(100)
+  console.log(`placed ${placed}, packed ${await sumOf(packed)}, delivered ${await sumOf(delivered)}`)
+  books.abort()
+}
 
-books.abort()
-await booking
+await Promise.all([book(), sell()])
 await troupe.close()

@@ -96,7 +96,8 @@ async function run(
       await import(${address}).catch((error) => console.log('failed with', error))`
   })
   const main = join(compiled, `main-${nameOf(programs[0]?.[0] ?? '')}.mjs`)
-  writeFileSync(main, [...steps, 'process.exit()'].join('\n'))
+  // Node reports an unhandled rejection at the end of its turn, and the process then fails.
+  writeFileSync(main, [...steps, 'setImmediate(() => process.exit())'].join('\n'))
   const env = { ...process.env, TROUPE_LOG_LEVEL: 'info', ...environment }
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [main], { timeout: 240_000, env })
   // A busy machine can stop the event loop of the program, which is no fault of the page.

@@ -18,7 +18,6 @@ export const DATA: Pages = {
       async function readPrices() {}
       async function importFiles(_?: AbortSignal) {}`,
     end: `
-      task.catch((error) => { if (error.code !== 'CLOSED' && error.code !== 'OUTCOME_UNKNOWN') throw error })
       while (made < 2) ${WAIT}
       console.log('planned', 'with', version)
       ${CLOSE}`,
@@ -54,8 +53,7 @@ export const DATA: Pages = {
     end: `
       while (shown.length === 0) { await map.set('de/zoe', { owner: 'Zoe', cents: 1 }); ${WAIT} }
       console.log(lea?.value.owner, shown.length > 0)
-      ${CLOSE}
-      await following`,
+      ${CLOSE}`,
     prints: ['100', 'de/ann 120', 'de/eve 50', 'accounts 2', 'people 1', 'Lea true'],
   },
   'docs/guide/data/consistency.md': { end: CLOSE, prints: ['linearizable 1 memory'] },
