@@ -38,7 +38,7 @@ class Store implements TextStore {
 /** Joins a group whose partition yields one record each time that the member gains it. */
 function join(store: Store): AsyncIterator<RecordBatch> {
   async function* read(): AsyncGenerator<RecordBatch> {
-    const record = { offset: 0n, time: 0, key: '', headers: {}, payload: new Uint8Array() }
+    const record = { topic: 't', partition: 0, offset: 0n, time: 0, key: '', headers: {}, payload: new Uint8Array() }
     const lost = new AbortController().signal
     yield { topic: 't', partition: 0, records: [record], lag: { records: 0, ms: 0 }, lost, commit: async () => {} }
   }
