@@ -33,8 +33,9 @@ import { checkedLabels } from '../history/labels.ts'
 import type { CallKind } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
 import { type CallDetails, DEFAULT_ATTEMPTS, type Work } from './call.ts'
-import { checkedMembers, type RacePorts, race } from './race.ts'
+import { type RacePorts, race } from './race.ts'
 import type { Handler, RequestKind, Requests } from './requests.ts'
+import type { Rules } from './rules.ts'
 import { Scope } from './scope.ts'
 
 const DEFAULT_RETRY = exponentialDelay({ jitter: 0.2 })
@@ -54,7 +55,7 @@ const SCOPE_OPTIONS: ReadonlySet<string> = new Set(['uncancellable'])
 const HANDLE_OPTIONS: ReadonlySet<string> = new Set(['validate'])
 
 /** The replay, as the code reaches it. */
-export interface Calls {
+export interface Calls extends RacePorts {
   readonly definition: WorkflowDefinition
   readonly values: RunValues
   readonly id: string
@@ -63,10 +64,6 @@ export interface Calls {
   readonly requests: Requests
   /** Whether the history is so long that the code should continue as new. */
   readonly isLong: boolean
-  /** Whether the run has the rules of an earlier version. */
-  readonly isFrozen: boolean
-  /** The scope of the function in `run.race` that begins at this moment. */
-  beginning: Scope | undefined
   /** The labels that the code has set or removed. */
   readonly labels: Map<string, string | undefined>
   /** Whether the code has called `continueAsNew`. */
@@ -87,7 +84,6 @@ export interface Calls {
   mark(scope: Scope, what: string): Uint8Array
   /** Like `mark`, but also rejects the calls. Rejects when the steps of the scope are undone. */
   cancel(scope: Scope): Promise<never>
-  drop: RacePorts['drop']
 }
 
 export class NextInput implements Continuation {
@@ -118,7 +114,7 @@ export class RunAccess implements WorkflowRun {
   get step(): WorkflowRun['step'] {
     return (name, run, options = NO_OPTIONS) => {
       checkLabel('the name of a step', name)
-      const work = workOf(run, options, this.#calls.isFrozen)
+      const work = workOf(run, options, this.#calls.rules)
       const scope = work.isUncancellable ? new Scope(this.#scope, true) : this.#scope
       return this.#calls.call('step', name, scope, { work }) as Promise<never>
     }
@@ -181,17 +177,8 @@ export class RunAccess implements WorkflowRun {
   get race(): WorkflowRun['race'] {
     return (given) => {
       const calls = this.#calls
-      const begin: RacePorts['begin'] = (part, scope) => {
-        const outer = calls.beginning
-        calls.beginning = scope
-        try {
-          return part(new RunAccess(calls, scope) as never)
-        } finally {
-          calls.beginning = outer
-        }
-      }
-      const drop: RacePorts['drop'] = (loser) => calls.drop(loser)
-      const result = calls.refusal('race', this.#scope) ?? race(checkedMembers(given), this.#scope, { begin, drop })
+      const result =
+        calls.refusal('race', this.#scope) ?? race(given, this.#scope, calls, (own) => new RunAccess(calls, own))
       // The code may await the race later, or never.
       result.catch(() => {})
       return result as Promise<never>
@@ -271,7 +258,7 @@ export class RunAccess implements WorkflowRun {
   }
 
   #after(timeout: Duration = Number.POSITIVE_INFINITY): WallMillis {
-    return this.#calls.now + timeLeft('timeout', timeout, 0, this.#calls.isFrozen)
+    return this.#calls.now + timeLeft('timeout', timeout, 0, this.#calls.rules)
   }
 
   #endOf(time: Parameters<WorkflowRun['sleep']>[0]): WallMillis {
@@ -352,7 +339,7 @@ export function checkSignalName({ name: workflow, options }: WorkflowDefinition,
   throw invalidArgument(unknownName(`workflow '${workflow}' has no signal`, name, Object.keys(signals)))
 }
 
-function workOf<Result>(run: Work['run'], given: StepOptions<Result>, isFrozen: boolean): Work {
+function workOf<Result>(run: Work['run'], given: StepOptions<Result>, rules: Rules): Work {
   const options = renamed(given, FORMER_STEP_OPTIONS)
   checkFunction('the function of a step', run)
   refuseUnknownOptions('run.step', options, STEP_OPTIONS)
@@ -360,7 +347,7 @@ function workOf<Result>(run: Work['run'], given: StepOptions<Result>, isFrozen: 
   const { attemptTimeout = Number.POSITIVE_INFINITY, heartbeatTimeout = Number.POSITIVE_INFINITY } = options
   checkIntegerOrInfinity('maxAttempts', maxAttempts, 1)
   if (typeof retry !== 'function') throw badArgument('retry', "a function, such as fixedDelay('1s')", retry)
-  const timeout = timeLeft('attemptTimeout', attemptTimeout, 1, isFrozen)
+  const timeout = timeLeft('attemptTimeout', attemptTimeout, 1, rules)
   const heartbeatTimeoutMs = checkedDurationOrInfinity('heartbeatTimeout', heartbeatTimeout, 1)
   if (undo !== undefined) checkFunction('undo', undo)
   checkFlag('uncancellable', uncancellable)
@@ -377,6 +364,6 @@ function workOf<Result>(run: Work['run'], given: StepOptions<Result>, isFrozen: 
 }
 
 /** Reads the time until a deadline. One that has passed means now, but a run of an earlier version may have caught its refusal. */
-function timeLeft(name: string, given: Duration, least: Millis, isFrozen: boolean): Millis {
-  return Math.max(least, checkedDurationOrInfinity(name, given, isFrozen ? least : -LONGEST_MS))
+function timeLeft(name: string, given: Duration, least: Millis, { frozen }: Rules): Millis {
+  return Math.max(least, checkedDurationOrInfinity(name, given, frozen ? least : -LONGEST_MS))
 }

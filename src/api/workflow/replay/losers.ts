@@ -107,9 +107,13 @@ export class Losers implements Rules, Watcher {
     this.#release(combinator)
     for (const { source, listeners } of combinator.members.filter((member) => member.source?.promise !== member))
       if (listeners === 0 && isRace(combinator)) (source as Wait).promise.isOutrun = true
-    if (!isRace(combinator)) this.#lose(combinator)
+    if (!isRace(combinator)) return this.#lose(combinator)
     // JavaScript hides the other members of a race. Each `Promise.all` since the turn's last race counts as one.
-    else for (let all = combinator.last; all !== undefined && !isRace(all); all = all.last) this.#lose(all)
+    for (let other = combinator.last; other !== undefined; other = other.last) {
+      if (branchOf(other) !== branchOf(combinator)) continue
+      if (isRace(other)) return
+      this.#lose(other)
+    }
   }
 
   #release(combinator: Combinator): void {
@@ -153,6 +157,11 @@ function waitsOf({ members }: Combinator): Wait[] {
   return members.flatMap((member) =>
     member.source?.isWait && member.source.promise === member ? member.source : [],
   ) as Wait[]
+}
+
+/** The function of a `run.race` to which a combinator belongs. The race inside `run.race` has one of its own. */
+function branchOf({ members }: Combinator): unknown {
+  return members[0]?.source?.scope.path.find(({ takers }) => takers !== undefined)
 }
 
 function signalsOf(all: Combinator): Wait[] {

@@ -3,64 +3,72 @@
 import { badArgument } from '../../../base/argument.ts'
 import { required } from '../../../base/assert.ts'
 import { Call } from './call.ts'
+import type { Rules } from './rules.ts'
 import { Scope } from './scope.ts'
 
+type Part = (run: never) => unknown
+
 export interface RacePorts {
-  /** Calls a function with a `run` of its own. */
-  begin(part: (run: never) => unknown, scope: Scope): unknown
+  readonly rules: Rules
+  /** The scope of the function in `run.race` that begins at this moment. */
+  beginning: Scope | undefined
   /** Cancels a loser, and puts its signals back. Returns a promise if it has steps to undo. */
   drop(loser: Scope): Promise<unknown> | undefined
 }
 
-/** The end of a function, which a race cannot mistake for the value of a call. */
-class Ended {
+interface Member {
   readonly name: string
   readonly outcome: Promise<unknown>
-
-  constructor(name: string, outcome: Promise<unknown>) {
-    this.name = name
-    this.outcome = outcome
-  }
-}
-
-type Member = readonly [name: string, member: Call | ((run: never) => unknown)]
-
-export function checkedMembers(members: Readonly<Record<string, unknown>>): Member[] {
-  if (Object.prototype.toString.call(members) !== '[object Object]' || Object.keys(members).length === 0)
-    throw badArgument('the members of `run.race`', "a plain object such as { late: run.sleep('1h') }", members)
-  return Object.entries(members).map(([name, given]) => {
-    const member = typeof given === 'function' ? (given as (run: never) => unknown) : Call.of(given)
-    if (member !== undefined) return [name, member]
-    throw badArgument(`member '${name}' of \`run.race\``, 'one call of `run`, or a function `(run) => …`', given)
-  })
+  readonly call?: Call
+  readonly scope?: Scope
 }
 
 /** The waits are direct members of a `Promise.race`, so those that lose take no signal, and can be used again. */
-export async function race(members: readonly Member[], parent: Scope, ports: RacePorts): Promise<unknown> {
-  const scopes = new Map<string, Scope>()
-  const racing = members.map(([name, member]) => {
-    if (member instanceof Call) return member.promise
-    const scope = new Scope(parent)
-    scope.takers = []
-    scopes.set(name, scope)
-    const outcome = (async () => ports.begin(member, scope))()
-    const end = (): Ended => new Ended(name, outcome)
-    return outcome.then(end, end)
+export function race(
+  given: object,
+  parent: Scope,
+  ports: RacePorts,
+  runOf: (scope: Scope) => unknown,
+): Promise<unknown> {
+  const parts = checkedMembers(given)
+  // The rules see the end of a race only through a call. This one stands for all functions, and is never open.
+  const functions = new Call({ kind: 'step', count: 0, name: '', scope: Scope.ofRace(parent) }, ports.rules)
+  let first: Member | undefined
+  const members = parts.map(([name, part]): Member => {
+    if (part instanceof Call) return { name, outcome: part.promise, call: part }
+    const [outer, scope] = [ports.beginning, Scope.ofRace(parent)]
+    ports.beginning = scope
+    const member = { name, scope, outcome: (async () => part(runOf(scope) as never))() }
+    ports.beginning = outer
+    const end = (): void => {
+      first ??= member
+      functions.resolve(functions)
+    }
+    member.outcome.then(end, end)
+    return member
   })
-  const first = await Promise.race(racing).catch(() => undefined)
-  const calls = members.flatMap(([name, call]) => (call instanceof Call ? { name, call, outcome: call.promise } : []))
-  const winner =
-    first instanceof Ended
-      ? first
-      : required(
-          calls.find(({ call }) => call.outcome !== undefined),
-          'the winner',
-        )
-  for (const { name, call } of calls) {
-    if (call.isWait || call.promise === winner.outcome || call.work?.isUncancellable === true) continue
-    call.scope = new Scope(call.scope)
-    scopes.set(name, call.scope)
+  const decided = async (result: unknown): Promise<unknown> => {
+    const winner = required(result === functions ? first : members.find(({ call }) => call?.outcome), 'the winner')
+    await Promise.allSettled(members.map((member) => member.outcome !== winner.outcome && drop(member, ports)))
+    return { name: winner.name, value: await winner.outcome }
   }
-  await Promise.allSettled([...scopes].map(([name, scope]) => name !== winner.name && ports.drop(scope)))
-  return { name: winner.name, value: await winner.outcome }
+  const racing = members.flatMap(({ call }) => call?.promise ?? [])
+  return Promise.race([functions.promise, ...racing]).then(decided, decided)
+}
+
+function drop({ call, scope }: Member, ports: RacePorts): Promise<unknown> | undefined {
+  if (call === undefined) return scope && ports.drop(scope)
+  if (call.isWait || call.work?.isUncancellable === true) return undefined
+  call.scope = new Scope(call.scope)
+  return ports.drop(call.scope)
+}
+
+function checkedMembers(members: object): (readonly [name: string, member: Call | Part])[] {
+  if (Object.prototype.toString.call(members) !== '[object Object]' || Object.keys(members).length === 0)
+    throw badArgument('the members of `run.race`', "a plain object such as { late: run.sleep('1h') }", members)
+  return Object.entries(members).map(([name, given]: [string, unknown]) => {
+    const member = typeof given === 'function' ? (given as Part) : Call.of(given)
+    if (member !== undefined) return [name, member]
+    throw badArgument(`member '${name}' of \`run.race\``, 'one call of `run`, or a function `(run) => …`', given)
+  })
 }

@@ -133,10 +133,6 @@ export class Replay implements Calls {
       this.divergence = new TroupeError('VERSION_SKEW', `a newer Troupe has begun ${this.name}: upgrade this program`)
   }
 
-  get isFrozen(): boolean {
-    return this.rules.frozen !== undefined
-  }
-
   get isLong(): boolean {
     return this.#length.steps >= LONG_HISTORY.steps || this.#length.bytes >= LONG_HISTORY.bytes
   }

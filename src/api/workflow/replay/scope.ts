@@ -24,6 +24,10 @@ export class Scope {
     this.#isUncancellable = isUncancellable
   }
 
+  static ofRace(parent: Scope): Scope {
+    return Object.assign(new Scope(parent), { takers: [] })
+  }
+
   get cancellation(): Cancellation | undefined {
     return this.own ?? (this.#isUncancellable ? undefined : this.#parent?.cancellation)
   }

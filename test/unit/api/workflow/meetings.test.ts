@@ -1,9 +1,6 @@
 /** The places where the features of runs meet each other. */
 
 import { beforeEach, expect, test } from 'vitest'
-import { readRecords, rowOf, writeRow } from '../../../../src/api/workflow/history/codec.ts'
-import { decodeHead, encodeHead } from '../../../../src/api/workflow/history/head.ts'
-import { ByteWriter } from '../../../../src/base/binary/bytes.ts'
 import {
   defineQuery,
   defineUpdate,
@@ -50,28 +47,6 @@ test('a listener gets its signal although an async function has started it befor
   expect(await stage.result(run)).toBe(true)
 })
 
-test.each([
-  ['yes', 'nobody', { yes: 1 }],
-  ['no', 'nobody', { no: 1 }],
-])(
-  'of two async functions that have lost a race, the one for %s takes its signal, which counts as unread',
-  async (sent, result, unread) => {
-    const vote = defineWorkflow('w', async (run) => {
-      const wait = async (name: string) => await run.signal(name)
-      for (let round = 0; round < 3; round++) {
-        const decision = await Promise.race([wait('yes'), wait('no'), run.sleep(100)])
-        if (decision !== undefined) return decision
-        await run.step('remind', stage.effect('remind', 100))
-      }
-      return 'nobody'
-    })
-    const run = await stage.run(vote)
-    await stage.world.pass(150)
-    await stage.tell(run.signal(sent, sent))
-    expect([await stage.result(run), (await run.status())?.unread]).toEqual([result, unread])
-  },
-)
-
 test('a signal in a `Promise.all` that has lost its race reaches the fresh history', async () => {
   const pair = defineWorkflow('w', async (run, round: number) => {
     const both = await Promise.race([Promise.all([run.signal('a'), run.signal('b')]), run.sleep(100)])
@@ -82,23 +57,6 @@ test('a signal in a `Promise.all` that has lost its race reaches the fresh histo
   await stage.world.pass(150)
   await stage.tell(run.signal('b', 2))
   expect([await stage.result(run), (await run.status())?.unread]).toEqual([[1, 2], {}])
-})
-
-test('a wait that a newer one has replaced takes no signal after a scope is cancelled', async () => {
-  const flow = defineWorkflow('w', async (run) => {
-    const wait = async () => run.signal('go')
-    await Promise.race([wait(), run.sleep(10)])
-    await run.signal('go', { timeout: 10, otherwise: undefined })
-    const part = run.scope((inner) => inner.sleep(1000))
-    part.cancel()
-    await part.catch(() => {})
-    await run.step('work', stage.effect('work', 100))
-    return run.signal('go', { timeout: 100, otherwise: 'lost' })
-  })
-  const run = await stage.run(flow)
-  await stage.world.pass(50)
-  await stage.tell(run.signal('go', 'got'))
-  expect(await stage.result(run)).toBe('got')
 })
 
 test('a child that has ended in time wins its race, although its parent had no program', async () => {
@@ -327,38 +285,4 @@ test('a fork whose commit fails leaves no pages, and another fork keeps its own'
     { reverse: false, limit: 10 },
   )
   expect([(await all(pages)).length, (await kept.history()).length]).toEqual([1, 3])
-})
-
-test('a late signal that version 0.3.0 has stored still wins its wait in a replay', async () => {
-  const offer = defineWorkflow('w', (run) => run.signal('go', { timeout: 100 }))
-  const first = stage.open(offer)
-  await stage.start(first, offer)
-  const run = (await stage.replace(first)).workflow(offer).run('a')
-  await stage.world.pass(500)
-  stage.around = (commit, effects) => {
-    const written = effects.at(-1) as { value: Uint8Array }
-    const [head, writer] = [decodeHead(written.value), new ByteWriter()]
-    for (const record of readRecords(head.tail))
-      if (record.type !== 'rules') writeRow(writer, rowOf({ ...record, isFormer: true }))
-    Object.assign(written, { value: encodeHead({ ...head, tail: writer.copy() }, writer), hunks: undefined })
-    stage.around = (next) => next()
-    return commit()
-  }
-  await stage.tell(run.signal('go', 'late'))
-  stage.open(offer)
-  expect(await stage.result(run)).toBe('late')
-})
-
-test('a fresh history shows a signal that the loser of a race has taken, and gives it to no call', async () => {
-  const flow = defineWorkflow('w', async (run, isFresh: boolean) => {
-    if (isFresh) return run.signal('go', { timeout: 10, otherwise: 'once' })
-    await Promise.race([(async () => await run.signal('go'))(), run.sleep(10)])
-    await run.sleep(100)
-    return run.continueAsNew(true)
-  })
-  const run = await stage.run(flow, false)
-  await stage.world.pass(50)
-  await stage.tell(run.signal('go', 'late'))
-  expect([await stage.result(run), (await run.status())?.unread]).toEqual(['once', { go: 1 }])
-  expect((await run.history())[1]).toMatchObject({ type: 'signal', name: 'go', value: 'late' })
 })

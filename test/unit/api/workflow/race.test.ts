@@ -18,7 +18,7 @@ test.each([
   const cart = defineWorkflow('cart', async (run: WorkflowRun<{ add: string; pay: undefined }>) => {
     await run.sleep(delay)
     for (;;) {
-      const item = await Promise.race([run.signal('pay').then(() => undefined), run.signal('add')])
+      const item = await Promise.race([run.signal('pay'), run.signal('add')])
       if (item === undefined) return run.sleep(1000)
       await run.step('add', stage.effect(item, 100))
     }

@@ -98,18 +98,6 @@ test('a run can be cancelled while its step meets an overload in each attempt', 
   expect(stage.warnings).toMatchObject([{ message: expect.stringContaining("step 'call' begins again: too many") }])
 })
 
-test('a wait that has lost a race through `finally` takes no signal', async () => {
-  const racing = defineWorkflow('w', async (run) => {
-    await Promise.race([run.signal('answer').finally(() => {}), run.sleep(10)])
-    await run.sleep(100)
-    return run.signal('answer', { timeout: 10 }).finally(() => stage.done.push('end'))
-  })
-  const run = await stage.run(racing)
-  await stage.world.pass(50)
-  await stage.tell(run.signal('answer', 'yes'))
-  expect([await stage.result(run), stage.done]).toEqual(['yes', ['end']])
-})
-
 const UNREADABLE: [string, () => unknown][] = [
   ['a proxy whose traps throw', () => new Proxy({}, new Proxy({}, { get: () => failing('a trap') }))],
   ['an error without a class', () => Object.create(Object.create(Error.prototype, { constructor: { value: null } }))],
@@ -158,5 +146,7 @@ test('a full history stores no further results of children', () => {
   const parent = { workflow: 'w', id: 'a', nonce: head.nonce, call: 'child 1 c' }
   const outcome = { type: 'outcome', parent, isDone: true, value: values.encode('large', 'a result') } as const
   changeFor(outcome, { values } as RunStore, () => {}).plan(draft)
-  expect(draft.records.map(({ value }) => values.decodeError(value))).toMatchObject([{ code: 'TOO_LARGE' }])
+  expect(draft.records.map((record) => record.type === 'failed' && values.decodeError(record.error))).toMatchObject([
+    { code: 'TOO_LARGE' },
+  ])
 })

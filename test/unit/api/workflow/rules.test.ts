@@ -55,8 +55,23 @@ describe('nothing that was confirmed is dropped in silence', () => {
       return 'expired'
     })
 
-  test.each(WAITS)('%s that has lost a race leaves its signals to the next one', async (_, wait) => {
-    const run = await stage.run(reminding(wait))
+  test.each(WAITS)('%s that has lost `run.race` leaves its signals to the next one', async (_, wait) => {
+    const exact = defineWorkflow('w', async (run) => {
+      for (let round = 0; round < 5; round++) {
+        if ((await run.race({ wait: (own) => wait(own as WorkflowRun), late: run.sleep(100) })).name === 'wait')
+          return round
+        await run.step('remind', stage.effect('remind', 100))
+      }
+      return 'expired'
+    })
+    const run = await stage.run(exact)
+    await stage.world.pass(350)
+    for (const name of ['legal', 'finance']) await stage.tell(run.signal(name, true))
+    expect(await stage.result(run)).toBe(2)
+  })
+
+  test('a `Promise.all` that has lost a race leaves its signals to the next one', async () => {
+    const run = await stage.run(reminding((run) => Promise.all(both(run))))
     await stage.world.pass(350)
     for (const name of ['legal', 'finance']) await stage.tell(run.signal(name, true))
     expect(await stage.result(run)).toBe(2)
