@@ -7,7 +7,7 @@ const RANDOM = ['--workload', 'runs']
 export const WORKFLOWS = [
   {
     name: 'undo the steps of a run in their own order',
-    file: 'api/workflow/run/undoing.js',
+    file: 'api/workflow/replay/undoing.js',
     find: 'for (const step of steps.toReversed())',
     replace: 'for (const step of steps)',
     seeds: 10,
@@ -39,7 +39,7 @@ export const WORKFLOWS = [
   },
   {
     name: 'runs: let a fork undo the steps of its origin',
-    file: 'api/workflow/run/replay.js',
+    file: 'api/workflow/replay/replay.js',
     find: "else if (type === 'fork') this.#disown();",
     replace: '',
     seeds: 300,
@@ -55,8 +55,8 @@ export const WORKFLOWS = [
   },
   {
     name: 'runs: forget the deadline of a wait',
-    file: 'api/workflow/run/open-calls.js',
-    find: "const stored = this.#history.find({ type: 'wait', subject: call.key });",
+    file: 'api/workflow/replay/open-calls.js',
+    find: "const stored = this.#history.find({ type: 'wait', call: call.key });",
     replace: 'const stored = undefined;',
     seeds: 300,
     options: RANDOM,
@@ -95,8 +95,8 @@ export const WORKFLOWS = [
   },
   {
     name: 'runs: give signals to a `Promise.all` that has lost a race',
-    file: 'api/workflow/run/open-calls.js',
-    find: 'this.races.combined(call, onValue, onError);',
+    file: 'api/workflow/replay/losers.js',
+    find: 'this.#lose(other);',
     replace: '',
     seeds: 300,
     options: RANDOM,
@@ -112,7 +112,7 @@ export const WORKFLOWS = [
   {
     name: 'runs: keep each failed attempt in the history',
     file: 'api/workflow/history/history.js',
-    find: "return isOfAttempt && (this.latest('retry', subject)?.number ?? 0) >= KEPT_ATTEMPTS;",
+    find: "return isOfAttempt && (this.latest('retry', record.call)?.attempt ?? 0) >= KEPT_ATTEMPTS;",
     replace: 'return false;',
     seeds: 300,
     options: RANDOM,

@@ -25,6 +25,23 @@ export const WORKFLOWS: Pages = {
       await again.close()`,
     prints: ['shipped a parcel of tea', 'completed', 'declined', '{ done: 2, total: 2 }', 'true', 'charged 500', '3 4'],
   },
+  'docs/guide/workflows/races.md': {
+    reader: `
+      import { memoryDriver } from 'troupe'
+      async function remind() {}
+      async function hold(_: string) {}
+      async function release(_: string) {}`,
+    end: `
+      const other = await open({ driver: memoryDriver(), workflows: [booking, cart] })
+      console.log(await (await other.workflow(booking).startAndSignal('a', '7A', 'paid')).result())
+      const filled = await other.workflow(cart).startAndSignal('a', undefined, 'add', 'tea')
+      await filled.signal('add', 'jam')
+      await filled.signal('pay')
+      console.log(...(await filled.result()))
+      await other.close()
+      ${CLOSE}`,
+    prints: ['Ann and Bob', 'paid', 'tea jam'],
+  },
   'docs/guide/workflows/sagas.md': {
     reader: `
       import { memoryDriver } from 'troupe'
@@ -57,7 +74,7 @@ export const WORKFLOWS: Pages = {
       await filled.result()
       await other.close()
       ${CLOSE}`,
-    prints: ['300', 'false', '3'],
+    prints: ['300', 'false', '800', '3'],
   },
   'docs/guide/workflows/streams.md': {
     reader: `

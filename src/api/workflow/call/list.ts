@@ -9,6 +9,7 @@ import {
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
+import { mapStream } from '../../../call/map-stream.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, callOf, checkedCall, checkSignal } from '../../data/call.ts'
 import { endOfPrefix } from '../../data/key.ts'
@@ -127,30 +128,15 @@ export function watchRuns(parts: Parts, options: RunWatchOptions): AsyncIterable
   checkEngine(parts)
   const range = workflow === undefined ? { from: '', until: '' } : { from: `${workflow} `, until: `${workflow}!` }
   const changes = parts.driver.watches.watch(INDEX, range, watching)
-  return {
-    [Symbol.asyncIterator]: () => {
-      const source = changes[Symbol.asyncIterator]()
-      const next = async (): Promise<IteratorResult<RunSummary>> => {
-        for (let change = await source.next(); change.done !== true; change = await source.next()) {
-          const run = change.value.type === 'set' ? summaryOf(change.value) : undefined
-          if (run !== undefined && states.includes(run.state)) return { done: false, value: run }
-        }
-        return DONE
-      }
-      const quietly = (error: unknown): IteratorResult<RunSummary> => {
-        if (orderlyEnd(parts.ending)(error)) return DONE
-        throw error
-      }
-      const end = async (): Promise<IteratorResult<RunSummary>> => {
-        await source.return?.()
-        return DONE
-      }
-      return { next: () => next().catch(quietly), return: end }
+  return mapStream(
+    () => changes,
+    (change) => {
+      const run = change.type === 'set' ? summaryOf(change) : undefined
+      return run !== undefined && states.includes(run.state) ? run : undefined
     },
-  }
+    orderlyEnd(parts.ending),
+  )
 }
-
-const DONE: IteratorResult<RunSummary> = Object.freeze({ done: true, value: undefined })
 
 export async function countRuns(
   parts: Parts,

@@ -1,6 +1,7 @@
 /** The signals that calls have taken, but that the code has not seen: a `Promise.all` has them, or the loser of a race. */
 
-import type { Inbox, Unread } from '../replay/inbox.ts'
+import type { Unread } from '../replay/call.ts'
+import type { Inbox } from '../replay/inbox.ts'
 import type { Signal } from '../replay/rules.ts'
 import type { FrozenCall as Call } from './awaitable.ts'
 

@@ -8,7 +8,8 @@
  * async function awaits never stands back, because the function may act on its signal.
  */
 
-import type { Inbox, Unread } from '../replay/inbox.ts'
+import type { Unread } from '../replay/call.ts'
+import type { Inbox } from '../replay/inbox.ts'
 import type { FrozenCall as Call } from './awaitable.ts'
 import type { HeldSignals } from './held.ts'
 

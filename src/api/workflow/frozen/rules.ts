@@ -4,8 +4,8 @@
  */
 
 import { type HistoryRecord, isOutcome } from '../history/record.ts'
-import type { Call } from '../replay/call.ts'
-import type { Executor, FrozenRules, RulePorts, Rules, Signal } from '../replay/rules.ts'
+import type { Call, Executor } from '../replay/call.ts'
+import type { FrozenRules, RulePorts, Rules, Signal } from '../replay/rules.ts'
 import { Awaitable, type FrozenCall, type Releases } from './awaitable.ts'
 import { HeldSignals } from './held.ts'
 import { Races } from './races.ts'

@@ -7,9 +7,7 @@ import { findCallers, withCallers } from '../../../call/caller-stack.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
 import type { UndoContext, WorkflowDefinition } from '../definition/workflow.ts'
 import type { LabelChange } from '../history/labels.ts'
-import { type CallKind, callKey } from '../history/record.ts'
-import type { Unread } from './inbox.ts'
-import type { Rules } from './rules.ts'
+import { type CallKind, callKey, type HistoryRecord } from '../history/record.ts'
 import type { Scope } from './scope.ts'
 
 export const DEFAULT_ATTEMPTS = 3
@@ -51,6 +49,13 @@ export interface Message {
 export type CallDetails = Partial<
   Pick<Call, 'work' | 'child' | 'message' | 'until' | 'otherwise' | 'condition' | 'isDated'>
 >
+
+export type Executor = ConstructorParameters<typeof Promise<unknown>>[0]
+
+export interface Unread {
+  readonly signal: HistoryRecord<'signal'>
+  readonly position: number
+}
 
 export class Call {
   readonly key: string
@@ -94,7 +99,7 @@ export class Call {
     return (promise as { [CALL]?: Call } | undefined)?.[CALL]
   }
 
-  constructor({ kind, count, name, scope }: Pick<Call, 'kind' | 'count' | 'name' | 'scope'>, rules: Rules) {
+  constructor({ kind, count, name, scope }: Pick<Call, 'kind' | 'count' | 'name' | 'scope'>, rules: { promiseOf(call: Call, executor: Executor): Promise<unknown> }) {
     this.scope = scope
     this.key = callKey(kind, count, name)
     this.kind = kind

@@ -1,12 +1,7 @@
 /** Matches the signals of a run with the calls that wait for them. */
 
 import type { HistoryRecord } from '../history/record.ts'
-import type { Call } from './call.ts'
-
-export interface Unread {
-  readonly signal: HistoryRecord<'signal'>
-  readonly position: number
-}
+import type { Call, Unread } from './call.ts'
 
 /** The unread signals and the waiting calls with one name, each the oldest first. */
 interface Box {

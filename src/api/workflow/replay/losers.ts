@@ -7,8 +7,8 @@
 
 import type { HistoryRecord } from '../history/record.ts'
 import { Awaitable, type Combinator, type Settle, type Watcher } from './awaitable.ts'
-import type { Call } from './call.ts'
-import type { Executor, RulePorts, Rules, Signal } from './rules.ts'
+import type { Call, Executor } from './call.ts'
+import type { RulePorts, Rules, Signal } from './rules.ts'
 
 type Wait = Call & { readonly promise: Awaitable }
 
@@ -107,9 +107,9 @@ export class Losers implements Rules, Watcher {
     this.#release(combinator)
     for (const { source, listeners } of combinator.members.filter((member) => member.source?.promise !== member))
       if (listeners === 0 && isRace(combinator)) (source as Wait).promise.isOutrun = true
-    if (!isRace(combinator)) return this.#lose(combinator)
+    this.#lose(combinator)
     // JavaScript hides the other members of a race. Each `Promise.all` since the turn's last race counts as one.
-    for (let other = combinator.last; other !== undefined; other = other.last) {
+    for (let other = combinator.last; other !== undefined && isRace(combinator); other = other.last) {
       if (branchOf(other) !== branchOf(combinator)) continue
       if (isRace(other)) return
       this.#lose(other)
@@ -161,7 +161,7 @@ function waitsOf({ members }: Combinator): Wait[] {
 
 /** The function of a `run.race` to which a combinator belongs. The race inside `run.race` has one of its own. */
 function branchOf({ members }: Combinator): unknown {
-  return members[0]?.source?.scope.path.find(({ takers }) => takers !== undefined)
+  return members[0]?.source?.scope.path.find(({ onLoss }) => onLoss !== undefined)
 }
 
 function signalsOf(all: Combinator): Wait[] {

@@ -322,7 +322,7 @@ export class Replay implements Calls {
   drop(loser: Scope): Promise<unknown> | undefined {
     if (loser.cancellation !== undefined || !this.isInTurn('race', loser)) return undefined
     const undone = this.cancel(loser).catch(() => {})
-    for (const wait of loser.takers ?? []) if (wait.scope.cancellation !== undefined) this.calls.putBack(wait)
+    for (const putBack of loser.onLoss ?? []) putBack()
     return this.undoing.concerns(loser) ? undone : undefined
   }
 
@@ -429,7 +429,7 @@ export class Replay implements Calls {
     if (call === undefined) return true
     inbox.take(call.name)
     call.taken = taken
-    for (const scope of call.scope.path) scope.takers?.push(call)
+    for (const { onLoss } of call.scope.path) onLoss?.push(() => call.scope.cancellation && this.calls.putBack(call))
     this.#close(call).resolve(value)
     return true
   }

@@ -2,11 +2,10 @@
 
 import type { RunHistory } from '../history/history.ts'
 import type { HistoryRecord, NewRecord } from '../history/record.ts'
-import type { Call } from './call.ts'
+import type { Call, Executor } from './call.ts'
 import type { OpenCalls } from './open-calls.ts'
 
 export type Signal = HistoryRecord<'signal' | 'taken'>
-export type Executor = ConstructorParameters<typeof Promise<unknown>>[0]
 
 export interface RulePorts {
   readonly calls: OpenCalls

@@ -1,7 +1,6 @@
 /** A part of a run that is cancelled as a whole: the run itself, a `run.scope`, or a single call. */
 
 import type { WallMillis } from '../../../base/time.ts'
-import type { Call } from './call.ts'
 
 export interface Cancellation {
   /** The encoded error. */
@@ -12,8 +11,8 @@ export interface Cancellation {
 export class Scope {
   /** The cancellation of this very scope. */
   own: Cancellation | undefined
-  /** In a function of `run.race`: the waits that have taken a signal. */
-  takers: Call[] | undefined
+  /** In a function of `run.race`: the functions that put its signals back. */
+  onLoss: (() => void)[] | undefined
   /** Whether waits of this scope were set aside. */
   hasLosers = false
   readonly #parent: Scope | undefined
@@ -25,7 +24,7 @@ export class Scope {
   }
 
   static ofRace(parent: Scope): Scope {
-    return Object.assign(new Scope(parent), { takers: [] })
+    return Object.assign(new Scope(parent), { onLoss: [] })
   }
 
   get cancellation(): Cancellation | undefined {
