@@ -73,8 +73,6 @@ export interface Calls extends RacePorts {
   draw(): number
   /** Returns whether the code may use its run now. Code that uses it at a wrong time is paused. */
   isInTurn(method: string, scope: Scope): boolean
-  /** Returns the result of a call that must not begin: its scope is cancelled, or the time is wrong. */
-  refusal(method: string, scope: Scope): Promise<never> | undefined
   call(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown>
   /** Returns the default id of the next child of this workflow. A fork has the children of its origin. */
   nextChild(workflow: string): { readonly id: string; readonly isAdopted: boolean }

@@ -12,6 +12,8 @@ export interface RacePorts {
   readonly rules: Rules
   /** The scope of the function in `run.race` that begins at this moment. */
   beginning: Scope | undefined
+  /** Returns the result of a call that must not go on: its scope is cancelled, or the time is wrong. */
+  refusal(method: string, scope: Scope): Promise<never> | undefined
   /** Cancels a loser, and puts its signals back. Returns a promise if it has steps to undo. */
   drop(loser: Scope): Promise<unknown> | undefined
 }
@@ -50,7 +52,7 @@ export function race(
   const decided = async (result: unknown): Promise<unknown> => {
     const winner = required(result === functions ? first : members.find(({ call }) => call?.outcome), 'the winner')
     await Promise.allSettled(members.map((member) => member.outcome !== winner.outcome && drop(member, ports)))
-    return { name: winner.name, value: await winner.outcome }
+    return ports.refusal('race', parent) ?? { name: winner.name, value: await winner.outcome }
   }
   const racing = members.flatMap(({ call }) => call?.promise ?? [])
   return Promise.race([functions.promise, ...racing]).then(decided, decided)

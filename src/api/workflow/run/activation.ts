@@ -51,7 +51,8 @@ export function activate(draft: Draft, definition: WorkflowDefinition, values: R
   const timeout = timeoutOf(head, definition)
   if (head.version === 0) draft.add({ type: 'rules', version: RULES_VERSION })
   if (head.version === 0) draft.change({ version, keep: Math.max(retention, head.keep), timeout })
-  else if (head.timeout === 0) draft.change({ timeout })
+  // Version 0.3.0 looks at the `timeout` only while the code runs.
+  else if (head.timeout === 0 && (head.state === 'queued' || draft.history.rules > 3)) draft.change({ timeout })
   if (head.state === 'queued' && !draft.has(RUN_ASK)) joinLine(draft, definition, values)
   const end = head.startedAt + timeout
   if (isInLine(draft) && !cancelIfLate(draft, values) && end < Number.POSITIVE_INFINITY && end !== head.alarm)

@@ -139,3 +139,14 @@ test('a race does not make a `Promise.all` beside it lose', async () => {
   for (const value of [1, 2]) await stage.tell(run.signal('go', value))
   expect(await stage.result(run)).toEqual([[1], [2]])
 })
+
+test('a race in a loser rejects, although its own member catches the cancellation', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    const lost = (run: WorkflowRun<Record<string, unknown>, never>) =>
+      run.race({ quiet: (run) => run.sleep(DAY).catch(() => {}) }).catch(({ code }) => stage.done.push(code))
+    await run.race({ lost, late: run.sleep(10) })
+    await run.sleep(10)
+  })
+  await stage.result(await stage.run(flow))
+  expect(stage.done).toEqual(['CANCELLED'])
+})
