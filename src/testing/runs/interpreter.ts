@@ -157,10 +157,13 @@ export class Interpreter {
   }
 
   /** Waits for two signals, with a reminder between its rounds. */
-  async #pair(run: Run, part: Part, ms: Millis): Promise<string> {
+  async #pair(run: Run, part: PartOf<'pair'>, ms: Millis): Promise<string> {
     for (let round = 1; ; round++) {
-      const both = Promise.all([run.signal('x'), run.signal('y')])
-      const outcome = await this.#wait(run, part, Promise.race([both, run.sleep(ms)]), `${part.name} #${round}`)
+      const both = (own: Run): Promise<unknown> => Promise.all([own.signal('x'), own.signal('y')])
+      const racing = part.isExact
+        ? run.race({ both, late: run.sleep(ms) }).then(({ value }) => value)
+        : Promise.race([both(run), run.sleep(ms)])
+      const outcome = await this.#wait(run, part, racing, `${part.name} #${round}`)
       if (outcome !== 'over' || round === 2) return outcome
       await run.step('remind', () => this.#pause(3000))
     }

@@ -19,21 +19,21 @@ export interface Asked extends SentSignal {
 export type Question = Asked | { readonly type: 'entry'; readonly offset: number }
 
 /**
- * Adds an update that the code accepts. Returns a refusal of the application, or `'later'` while the run is queued or
- * its history is replaced.
+ * Adds an update that the code accepts. Returns a refusal of the application, or the head whose state or history
+ * must change first.
  *
  * @param replay the code of the run, which has seen all records; undefined if it is not in memory
  */
-export function offerUpdate(host: RunHost, asked: Asked, draft: Draft, replay?: Replay): End | 'later' | undefined {
+export function offerUpdate(host: RunHost, asked: Asked, draft: Draft, replay?: Replay): End | Head | undefined {
   const { store } = host
   const { head, id } = draft
   const record = { type: 'update', name: asked.name, id: asked.number } as const
   if (head === undefined) throw notFound(store.nameOf(id))
   if (draft.has(record) || draft.has({ ...record, type: 'answer' })) return undefined
   checkRoom(record, head, draft, store)
-  if (head.state === 'queued') return 'later'
+  if (head.state === 'queued') return head
   if (replay?.hasBegun !== true || head.state === 'stuck') throw notNow(host, asked, id, head)
-  if (replay.isRenewing) return 'later'
+  if (replay.isRenewing) return head
   if (replay.hasCodeEnded || replay.cancellation !== undefined) throw tooLate(record, store.nameOf(id), head)
   const verdict = enter(host, id, () => replay.requests.consider('update', asked.name, asked.value))
   if (verdict.state === 'failed') return verdict

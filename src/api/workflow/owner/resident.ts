@@ -90,7 +90,7 @@ export class Resident {
   }
 
   /** Resolves with undefined when the update is stored; see `offerUpdate`. */
-  update(asked: Asked, caller: Caller): Promise<End | 'later' | undefined> {
+  update(asked: Asked, caller: Caller): Promise<End | Head | undefined> {
     return this.#ask(caller, (draft) => {
       const { length } = draft.records
       const outcome = offerUpdate(this.#home, asked, draft, this.#replay)

@@ -206,15 +206,15 @@ export class ShardRuns implements Residents, Home {
     const resident = this.#residentOf(request.id)
     const outcome = await resident.update(asked, request)
     const { head, history } = resident.log
-    if (typeof outcome === 'object') return request.resolve(outcome)
+    if (outcome !== undefined && 'value' in outcome) return request.resolve(outcome)
     if (!this.#has(request.id)) throw this.#moved(request.id)
     if (head === undefined) throw notFound(this.store.nameOf(request.id))
     const again: Look = ({ nonce, state }) => {
-      const isOver = nonce !== head.nonce || state !== head.state
+      const isOver = nonce !== outcome?.nonce || state !== outcome.state
       if (isOver) void Promise.resolve().then(() => this.add(request))
       return isOver
     }
-    const look = outcome === 'later' ? again : answering(request, (...run) => answerTo(this, asked, ...run))
+    const look = outcome !== undefined ? again : answering(request, (...run) => answerTo(this, asked, ...run))
     if (!look(head, history)) this.#keep(request, look)
   }
 

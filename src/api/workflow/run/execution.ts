@@ -442,15 +442,11 @@ export class Execution {
         this.#next = outcome
         this.poke()
       })
+    const survey: Survey = { now: this.#now(), isActive: true, wakeAt: this.#deadline }
+    if (typeof next === 'object' && next.status === 'fulfilled') this.#continue(next.value)
+    else if (typeof next === 'object') this.#halt('paused', next.reason)
     // A `timeout` or a cancellation does not wait for the schema.
-    if (typeof next !== 'object') this.#awaitTimeout()
-    else if (next.status === 'fulfilled') this.#continue(next.value)
-    else this.#halt('paused', next.reason)
-  }
-
-  #awaitTimeout(): void {
-    const survey: Survey = { now: this.#now(), isActive: true, wakeAt: Number.POSITIVE_INFINITY }
-    if (!this.#isLate(survey)) this.#arm(survey)
+    else if (next === undefined || !this.#isLate(survey)) this.#arm(survey)
   }
 
   #continue(input: Uint8Array): void {
@@ -480,12 +476,16 @@ export class Execution {
     })
   }
 
+  get #deadline(): WallMillis {
+    return Math.ceil(this.#head.startedAt + timeoutOf(this.#head, this.#host.definition))
+  }
+
   /** Cancels a run whose `timeout` has passed. Returns whether it has. */
   #isLate(survey: Survey): boolean {
     const { definition, store } = this.#host
     const timeout = timeoutOf(this.#head, definition)
     if (this.replay.cancellation !== undefined || this.replay.undoing.isStuck) return false
-    const end = Math.ceil(this.#head.startedAt + timeout)
+    const end = this.#deadline
     const cancel = (draft: Draft): void => {
       draft.change({ timeout })
       if (cancelIfLate(draft, store.values)) activate(draft, definition, store.values)

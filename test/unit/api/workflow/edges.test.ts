@@ -8,6 +8,7 @@ import {
   fixedDelay,
   type RunHandle,
   type StepContext,
+  type WorkflowRun,
 } from '../../../../src/entry/index.ts'
 import { all, failing, never, Stage, statesOf } from './stage.ts'
 
@@ -223,4 +224,22 @@ test('the code learns at the same step in each replay that it should continue as
   await stage.replace(first, flow)
   for (const _ of [1, 2]) await stage.tell(run.signal('end'))
   expect(await stage.result(run)).toEqual([9, false])
+})
+
+test('an update reaches a run whose place comes in the same commit', async () => {
+  const ping = defineUpdate<void, string>('ping')
+  const code = (run: WorkflowRun, isFirst: boolean) => {
+    run.handle(ping, () => 'pong')
+    return isFirst ? run.signal('end') : run.step('long', never)
+  }
+  const flows = stage.open(defineWorkflow('w', code, { runs: { concurrency: 1 } })).workflow('w')
+  stage.around = (commit) => stage.world.sleep(5).then(commit)
+  for (let delay = 0; delay < 40; delay += 2) {
+    const [first, second] = [await stage.tell(flows.start(true)), await stage.tell(flows.start(false))]
+    await stage.world.pass(100)
+    await stage.tell(first.signal('end'))
+    await stage.world.pass(delay)
+    expect(await stage.tell(Promise.all([second.update(ping), second.update(ping)]))).toEqual(['pong', 'pong'])
+    await stage.tell(second.kill())
+  }
 })
