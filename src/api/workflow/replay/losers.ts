@@ -104,7 +104,8 @@ export class Losers implements Rules, Watcher {
 
   #settle(combinator: Combinator): void {
     if (combinator.isSettled) return
-    this.#release(combinator)
+    combinator.isSettled = true
+    for (const wait of waitsOf(combinator)) if (openOf(wait)?.length === 0) this.#ports.calls.setAside(wait)
     for (const { source, listeners } of combinator.members.filter((member) => member.source?.promise !== member))
       if (listeners === 0 && isRace(combinator)) (source as Wait).promise.isOutrun = true
     this.#lose(combinator)
@@ -114,11 +115,6 @@ export class Losers implements Rules, Watcher {
       if (isRace(other)) return
       this.#lose(other)
     }
-  }
-
-  #release(combinator: Combinator): void {
-    combinator.isSettled = true
-    for (const wait of waitsOf(combinator)) if (openOf(wait)?.length === 0) this.#ports.calls.setAside(wait)
   }
 
   #lose(all: Combinator): void {
@@ -133,8 +129,11 @@ export class Losers implements Rules, Watcher {
     const isOlder = (loser: Combinator): boolean => this.#made.indexOf(loser) < this.#made.indexOf(all)
     for (const loser of losers?.filter(isOlder) ?? []) {
       losers?.splice(losers.indexOf(loser), 1)
-      this.#release(loser)
-      for (const wait of signalsOf(loser)) if (openOf(wait)?.length === 0) this.#putBack(wait)
+      loser.isSettled = true
+      for (const wait of signalsOf(loser).filter((each) => openOf(each)?.length === 0)) {
+        this.#ports.calls.mute(wait)
+        this.#putBack(wait)
+      }
     }
   }
 

@@ -78,7 +78,16 @@ export class OpenCalls {
     for (const scope of call.scope.path) scope.hasLosers = true
   }
 
+  /** The wait takes no signal, but stays open for its `timeout`, because that may have a listener. */
+  mute(call: Call): void {
+    if (call.until === Number.POSITIVE_INFINITY) this.setAside(call)
+    else this.inbox.remove(call)
+    call.isMuted = true
+  }
+
   reopen(call: Call): void {
+    if (call.isMuted && this.open.has(call.key)) this.inbox.wait(call)
+    call.isMuted = false
     if (this.#losers.delete(call.key)) this.#open(call)
   }
 

@@ -167,3 +167,16 @@ test('a cancellation that reaches the end of a chain is no unhandled rejection',
   await stage.tell(run.cancel())
   expect([(await run.status())?.state, reasons]).toEqual(['cancelled', []])
 })
+
+test('the `timeout` of a `Promise.all` that was replaced still reaches its listener', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    const [began, first] = [run.now(), Promise.all([run.signal('go', { timeout: 1000 })])]
+    await Promise.race([first, run.sleep(100)])
+    const value = await Promise.all([run.signal('go')])
+    return [value, await first.catch(() => run.now() - began)]
+  })
+  const run = await stage.run(flow)
+  await stage.world.pass(200)
+  await stage.tell(run.signal('go', 1))
+  expect(await stage.result(run)).toEqual([[1], 1000])
+})
