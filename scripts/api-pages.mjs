@@ -92,7 +92,9 @@ const OPTIONS = {
  */
 export async function writePages(entries, out) {
   const app = await Application.bootstrapWithPlugins(/** @type {object} */ ({ ...OPTIONS, entryPoints: entries, out }))
-  app.converter.on('resolveBegin', ({ project }) => divide(project, readFileSync(entries[0] ?? '', 'utf8')), 1000)
+  // The main entry also passes on the types that only drivers need.
+  const index = readFileSync(entries[0] ?? '', 'utf8').replace(/\{[^}]*\} from '\.\/driver\.ts'/, '')
+  app.converter.on('resolveBegin', ({ project }) => divide(project, index), 1000)
   app.converter.on('resolveEnd', ({ project }) => hideDeprecated(project), 1000)
   const project = await app.convert()
   if (project === undefined) throw new Error('TypeDoc could not read the declarations: see its errors above')
@@ -102,7 +104,7 @@ export async function writePages(entries, out) {
 /**
  * Replaces the page of `troupe` by the pages of its subjects.
  * @param {import('typedoc').ProjectReflection} project
- * @param {string} index the text of the main entry
+ * @param {string} index the text of the main entry, with the names that applications need
  */
 function divide(project, index) {
   const [main, ...entries] = project.children ?? []
@@ -111,9 +113,7 @@ function divide(project, index) {
   const pages = SUBJECTS.map((subject) => ({ ...subject, page: addPage(project, subject) }))
   for (const item of [main, driver].flatMap((entry) => entry?.children ?? [])) {
     const module = project.getSymbolIdFromReflection(item)?.packagePath.replace(/^(dist|src)\//, '') ?? ''
-    // The main entry also exports the whole driver contract, without naming its types.
-    const isForDrivers =
-      !new RegExp(`\\b${item.name}\\b`).test(index) && !/^(api|platform|telemetry\/node)/.test(module)
+    const isForDrivers = !new RegExp(`\\b${item.name}\\b`).test(index) && !/^(api|platform)/.test(module)
     const page = (isForDrivers ? driver : pages.findLast(({ modules }) => modules.test(module))?.page) ?? main
     for (const entry of [main, driver]) entry?.removeChild(item)
     page.addChild(item)

@@ -18,12 +18,9 @@ const { exports } = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
 const entries = Object.values(exports).flatMap((target) =>
   typeof target === 'string' ? [] : [join(root, 'dist/entry', basename(target.types.default))],
 )
-// `troupe` also exports all types of the driver contract, without naming them.
-const contract = join(root, 'dist/contract/facet')
-const facets = readdirSync(contract).filter((name) => name.endsWith('.d.ts'))
-const main = [join(root, 'dist/entry/index.d.ts'), ...facets.map((name) => join(contract, name))]
-  .map((file) => readFileSync(file, 'utf8').replace(/\{[^}]*\}/g, (names) => names.replace(/\s+/g, ' ')))
-  .join('\n')
+const main = readFileSync(join(root, 'dist/entry/index.d.ts'), 'utf8').replace(/\{[^}]*\}/g, (names) =>
+  names.replace(/\s+/g, ' '),
+)
 const changed = entries.filter((types) => !isAsCommitted(types))
 
 if (changed.length > 0 && !update) {

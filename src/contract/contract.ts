@@ -1,26 +1,147 @@
 /** The driver contract: what the API of Troupe requires of an engine, in one small facet for each kind of use. */
 
 export type { SpanKind, SpanRecord, StageTimes, TraceContext, TracedCall } from '../telemetry/span.ts'
-export type * from './facet/atomics.ts'
-export type * from './facet/call.ts'
-export type * from './facet/driver.ts'
-export type * from './facet/eventual.ts'
-export type * from './facet/expiry.ts'
-export type * from './facet/first.ts'
-export type * from './facet/flow.ts'
-export type * from './facet/lock.ts'
-export type * from './facet/map.ts'
-export type * from './facet/migration.ts'
-export type * from './facet/nodes.ts'
-export type * from './facet/peers.ts'
-export type * from './facet/queue.ts'
-export type * from './facet/queue-admin.ts'
-export type * from './facet/registers.ts'
-export type * from './facet/schedule.ts'
-export type * from './facet/topic.ts'
-export type * from './facet/transaction.ts'
+export type { AtomicOperations, Counted, CountOptions, Demand, Rate, Verdict } from './facet/atomics.ts'
+export type {
+  CallOptions,
+  Fence,
+  OperationOutcome,
+  PolledIterator,
+  Receipt,
+  Revision,
+  TracedOptions,
+} from './facet/call.ts'
+export type {
+  BrokerLack,
+  Connection,
+  ConnectOptions,
+  Emulation,
+  FacetDriver,
+  FacetName,
+  Facets,
+  Feature,
+} from './facet/driver.ts'
+export type {
+  Dot,
+  EventualCount,
+  EventualEntry,
+  EventualFound,
+  EventualItem,
+  EventualKeyChange,
+  EventualKind,
+  EventualMaps,
+  EventualOptions,
+  EventualReadOptions,
+  EventualScanOptions,
+  EventualStep,
+  EventualTimedWrite,
+  EventualWatchOptions,
+  EventualWrite,
+  EventualWritten,
+  Stamp,
+  WarrantOptions,
+  WarrantScope,
+} from './facet/eventual.ts'
+export type { Expiry, FillOptions, MapLimit } from './facet/expiry.ts'
+export type { Driver, KeyValueFacet, LeaseFacet, QueueFacet, TopicFacet } from './facet/first.ts'
+export type { EndOfChild, Flows, IfDead, OutgoingChild, OutgoingFlow, QueuedMessage } from './facet/flow.ts'
+export type { AcquireOptions, Elections, Hold, LeaseHold, Leases, LockStatus, Locks } from './facet/lock.ts'
+export type {
+  Absent,
+  Accepted,
+  AckOptions,
+  Change,
+  ChangedKeys,
+  ChangedKeysOptions,
+  ExpiryOptions,
+  KeyRange,
+  KeyReadOptions,
+  MapMark,
+  Maps,
+  MissingShard,
+  OnPartition,
+  ReadLevel,
+  ReadOptions,
+  ScannedEntry,
+  ScanOptions,
+  StoredValue,
+  Watches,
+  WatchOptions,
+  WriteOptions,
+  Written,
+} from './facet/map.ts'
+export type {
+  ChangedPlaces,
+  MarkSubject,
+  Migration,
+  MigrationMark,
+  MovedHold,
+  MovedItem,
+  MovedKey,
+  MovedMessage,
+  MovedParent,
+  MovedQueue,
+  MovedWindow,
+  PauseOptions,
+  QueueSize,
+} from './facet/migration.ts'
+export type { GroupLag, Measures, Nodes, QueueLength, SpanExchange } from './facet/nodes.ts'
+export type { Membership, Peer, PeerHandler, Peers } from './facet/peers.ts'
+export type {
+  ConsumeOptions,
+  DeathReason,
+  DeduplicationMode,
+  Delivered,
+  Delivery,
+  Effect,
+  LargePayload,
+  NamedQueue,
+  OutgoingEffect,
+  OutgoingMessage,
+  Queues,
+  Sent,
+} from './facet/queue.ts'
+export type {
+  InspectedMessage,
+  MessageHolder,
+  MessageState,
+  Messages,
+  NamedQueueStats,
+  PeekRange,
+  QueueAdmin,
+  QueueStats,
+  RedriveFilter,
+} from './facet/queue-admin.ts'
+export type { RegisterScanOptions, Registers, RegisterWriteOptions } from './facet/registers.ts'
+export type { ScheduleRule, ScheduleStatus, Schedules } from './facet/schedule.ts'
+export type {
+  GroupOffsets,
+  NamedTopic,
+  OutgoingRecord,
+  PartitionStatus,
+  Position,
+  Published,
+  ReadRecord,
+  RecordBatch,
+  RecordRange,
+  SkippedRecords,
+  SubscribeOptions,
+  TopicAdmin,
+  Topics,
+} from './facet/topic.ts'
+export type {
+  Expectation,
+  Hunk,
+  Place,
+  RangeExpectation,
+  Reserved,
+  Shards,
+  TransactionEffect,
+  Transactions,
+  Turn,
+} from './facet/transaction.ts'
 export type { BackupStatus } from './model/backup.ts'
-export type * from './model/measures.ts'
+export type { NodeMeasures, QueueCounts, QueueMeasures, QueueTraffic, ShardMeasures } from './model/measures.ts'
 export type {
   Border,
   LeaderChange,
