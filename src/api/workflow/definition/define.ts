@@ -70,7 +70,7 @@ export function defineWorkflow<
     readonly input: Schema
     readonly signals: Schemas
   } & ValuesOption<Rules>,
-): WorkflowDefinition<InputOf<Schema>, AfterRules<Exclude<Result, Continuation>, Rules>, SentSignals<Schemas>>
+): WorkflowDefinition<InputOf<Schema>, AfterRules<Exclude<Result, Continuation>, NoInfer<Rules>>, SentSignals<Schemas>>
 /** Defines a workflow with a schema for its input. */
 export function defineWorkflow<
   Schema extends StandardSchema,
@@ -82,7 +82,7 @@ export function defineWorkflow<
   code: (run: WorkflowRun<Signals, InputOf<Schema>, NoInfer<Rules>>, input: OutputOf<Schema>) => Promise<Result>,
   options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema } & ValuesOption<Rules> &
     JsonFitting<Signals, Rules>,
-): WorkflowDefinition<InputOf<Schema>, AfterRules<Exclude<Result, Continuation>, Rules>, Signals>
+): WorkflowDefinition<InputOf<Schema>, AfterRules<Exclude<Result, Continuation>, NoInfer<Rules>>, Signals>
 /** Defines a workflow with schemas for its signals. */
 export function defineWorkflow<
   const Schemas extends SignalSchemas,
@@ -93,7 +93,7 @@ export function defineWorkflow<
   name: string,
   code: (run: WorkflowRun<ReceivedSignals<Schemas>, NoInfer<Input>, NoInfer<Rules>>, input: Input) => Promise<Result>,
   options: WorkflowOptions<Input> & { readonly signals: Schemas } & ValuesOption<Rules> & JsonFitting<Input, Rules>,
-): WorkflowDefinition<Input, AfterRules<Exclude<Result, Continuation>, Rules>, SentSignals<Schemas>>
+): WorkflowDefinition<Input, AfterRules<Exclude<Result, Continuation>, NoInfer<Rules>>, SentSignals<Schemas>>
 /** Defines a workflow whose types come from the parameters of its function. */
 export function defineWorkflow<
   Input = void,
@@ -104,7 +104,7 @@ export function defineWorkflow<
   name: string,
   code: (run: WorkflowRun<Signals, NoInfer<Input>, NoInfer<Rules>>, input: Input) => Promise<Result>,
   options?: WorkflowOptions<Input> & ValuesOption<Rules> & JsonFitting<{ input: Input; signals: Signals }, Rules>,
-): WorkflowDefinition<Input, AfterRules<Exclude<Result, Continuation>, Rules>, Signals>
+): WorkflowDefinition<Input, AfterRules<Exclude<Result, Continuation>, NoInfer<Rules>>, Signals>
 export function defineWorkflow(
   name: string,
   code: WorkflowDefinition['code'],
