@@ -3,6 +3,8 @@
  * other load. Most rows run a test at a large size, which the test reads with `sizeOf` of test/campaign.ts.
  */
 
+import { RELEASES } from '../released/releases.mjs'
+
 /**
  * @typedef {object} TestCampaign runs tests once
  * @property {string} checks
@@ -27,9 +29,6 @@
  * @typedef {'durability' | 'engine' | 'from' | 'history' | 'jaeger' | 'jobs' | 'minutes' | 'postgres' | 'seconds' | 'seed'} OptionName
  */
 
-/** The commits of the versions 0.1.0, 0.2.0 and 0.3.0. */
-const RELEASES = '6d8b3b8,378361d,1fb6402'
-
 /**
  * The options that some campaigns have besides `--size`.
  * @type {Record<OptionName, { value: string, means: string, default?: string, isRequired?: boolean }>}
@@ -40,7 +39,7 @@ export const OPTIONS = {
   from: {
     value: 'COMMIT,…',
     means: 'one run for each version with which the nodes begin; each is built once',
-    default: RELEASES,
+    default: Object.values(RELEASES).join(),
   },
   history: { value: 'FILE', means: 'writes all calls to this file; scripts/porcupine/README.md has its format' },
   jaeger: {

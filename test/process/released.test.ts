@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { RELEASES as COMMITS } from '../../scripts/released/releases.mjs'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
 import { gather } from '../../src/call/gather.ts'
 import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/entry/index.ts'
@@ -16,24 +17,21 @@ import { Postgres } from './postgres.ts'
 import { CODE, expectDataOfSecond, expectDataOfThird, expectEntitiesAndFlow } from './released-data.ts'
 
 interface Release {
-  readonly version: string
-  readonly commit: string
+  readonly version: keyof typeof COMMITS
   /** A time soon after the data was written. The records of 0.1.0 expire a week later. */
   readonly writtenAt: string
   /** The checks of the data that 0.1.0 did not have. */
   readonly later: readonly ((troupe: Troupe) => Promise<void>)[]
 }
 
-const FIRST: Release = { version: '0.1.0', commit: '6d8b3b8', writtenAt: '2026-12-18T16:00Z', later: [] }
+const FIRST: Release = { version: '0.1.0', writtenAt: '2026-12-18T16:00Z', later: [] }
 const SECOND: Release = {
   version: '0.2.0',
-  commit: '378361d',
   writtenAt: '2026-12-30T08:00Z',
   later: [expectDataOfSecond],
 }
 const THIRD: Release = {
   version: '0.3.0',
-  commit: '1fb6402',
   writtenAt: '2026-12-31T20:00Z',
   later: [expectDataOfSecond, expectDataOfThird],
 }
@@ -54,9 +52,9 @@ afterEach(async () => {
  * Unpacks an archive: one line of JSON with the name, stored bytes and size of each file, followed by the stored bytes.
  * Also sets the clock to the time of the archive.
  */
-function unpack({ commit, writtenAt }: Release, archive: string): void {
+function unpack({ version, writtenAt }: Release, archive: string): void {
   vi.spyOn(Date, 'now').mockImplementation(() => Date.parse(writtenAt) + Math.floor(performance.now()))
-  const bytes = brotliDecompressSync(readFileSync(join(root, 'test/fixture', commit, archive)))
+  const bytes = brotliDecompressSync(readFileSync(join(root, 'test/fixture', COMMITS[version], archive)))
   let at = bytes.indexOf('\n') + 1
   const files: [name: string, kept: number, size: number][] = JSON.parse(bytes.toString('utf8', 0, at))
   for (const [name, kept, size] of files) {
