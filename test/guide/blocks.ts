@@ -23,7 +23,11 @@ export function textOf(document: string): string {
 
 /** Returns the code blocks of a document that have exactly this mark. A block with a further word is no program. */
 export function blocks(document: string, mark: string): readonly string[] {
+  return blocksIn(textOf(document), mark)
+}
+
+export function blocksIn(text: string, mark: string): readonly string[] {
   // A block in a list is indented.
-  const found = textOf(document).matchAll(new RegExp(`^( *)\`\`\`${mark}\\n(.*?)^\\1\`\`\``, 'gms'))
+  const found = text.matchAll(new RegExp(`^( *)\`\`\`${mark}\\n(.*?)^\\1\`\`\``, 'gms'))
   return Array.from(found, ([, indent, code = '']) => code.replace(new RegExp(`^${indent}`, 'gm'), ''))
 }

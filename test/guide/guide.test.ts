@@ -1,9 +1,6 @@
-import { execFile } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { parseOptions } from '../../src/api/runtime/options.ts'
 import { parseCommandLine } from '../../src/tool/cli/line/command-line.ts'
 import { findCommand } from '../../src/tool/cli/line/find-command.ts'
@@ -14,101 +11,23 @@ import { blocks, documents, textOf } from './blocks.ts'
 import { type PageServer, SERVERS } from './pages/page.ts'
 import { API_READER, PAGES } from './pages.ts'
 import { PATTERNS, patternProgram } from './patterns.ts'
+import { apiProgram, canRun, compile, examplesIn, nameOf, patternPrograms, programOf, run } from './programs.ts'
 
 const API = 'docs/reference/api'
 const compiled = join(root, 'temp', 'guide')
-const data = mkdtempSync(join(tmpdir(), 'troupe-guide-'))
-afterAll(() => rmSync(data, { recursive: true, force: true }))
 
-/** The code under the headings "Example" of a page of the API reference. Its other blocks are signatures. */
-function examplesOf(page: string): readonly string[] {
-  const sections = textOf(page).split(/^(?=#+ |\*\*\*$)/m)
-  const examples = sections.filter((section) => /^#+ Examples?\n/.test(section)).join('')
-  return [...examples.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code = '']) => code)
-}
-
-function nameOf(document: string): string {
-  return document.replaceAll('/', '-').replace('.md', '').toLowerCase()
-}
-
-const running = Object.entries(PAGES).filter(
-  ([, { needs, isOnlyCompiled = false }]) => !isOnlyCompiled && (needs === undefined || SERVERS[needs].isInstalled),
-)
-
-/** All blocks of a page as one program, which uses the servers of this test. */
-function programOf(document: string, servers: readonly PageServer[]): string {
-  const { reader = '', end = '' } = PAGES[document] ?? {}
-  const program = [reader, ...blocks(document, 'ts'), end].join('\n')
-  const addresses = servers.flatMap((server) => Object.entries(server.addresses))
-  return addresses.reduce((text, [usual, present]) => text.replaceAll(usual, present), program)
-}
+const running = Object.entries(PAGES).filter(([, page]) => canRun(page))
 
 /** Compiles the programs, and returns the compiler's errors. */
-async function compile(servers: readonly PageServer[]): Promise<string> {
-  rmSync(compiled, { recursive: true, force: true })
-  mkdirSync(compiled, { recursive: true })
-  for (const document of Object.keys(PAGES)) {
-    writeFileSync(join(compiled, `${nameOf(document)}.mts`), programOf(document, servers))
-  }
-  writeFileSync(join(compiled, 'patterns.mts'), patternProgram(PATTERNS))
-  // The line with another engine needs its server. The page of that engine runs the same line.
-  const runnable = PATTERNS.filter(({ code }) => !code.includes('driver:'))
-  writeFileSync(join(compiled, 'own-patterns.mts'), patternProgram(runnable))
-  const examples = documents.filter((document) => document.startsWith(API)).flatMap(examplesOf)
+function compileAll(servers: readonly PageServer[]): Promise<string> {
+  const examples = documents.filter((document) => document.startsWith(API)).flatMap((page) => examplesIn(textOf(page)))
   expect(examples.length).toBeGreaterThan(100)
-  const functions = examples.map((example, at) => `export async function example${at}() {\n${example}}`)
-  writeFileSync(join(compiled, 'api.mts'), [API_READER, ...functions].join('\n'))
-  const compilerOptions = {
-    strict: true,
-    skipLibCheck: true,
-    target: 'es2022',
-    lib: ['es2023', 'esnext.disposable'],
-    types: ['node'],
-    module: 'nodenext',
-    // NestJS needs both.
-    experimentalDecorators: true,
-    emitDecoratorMetadata: true,
-  }
-  writeFileSync(join(compiled, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.mts'] }))
-  const compiler = join(root, 'node_modules/@typescript/native/bin/tsc')
-  return promisify(execFile)(process.execPath, [compiler, '-p', compiled]).then(
-    () => '',
-    ({ stdout }) => stdout.replace(/^\S*api\.mts.*(Cannot find name|No value exists in scope) .*\n/gm, ''),
-  )
-}
-
-/** Run the engines without threads, which halves the processor time of the programs. */
-const QUICK = { TROUPE_ENGINE: 'inline' }
-
-/**
- * Runs programs one after the other in one process, each in its own directory, and returns the lines that each prints.
- */
-async function run(
-  programs: readonly (readonly [name: string, module: string])[],
-  environment: Readonly<Record<string, string>> = QUICK,
-): Promise<ReadonlyMap<string, readonly string[]>> {
-  const steps = programs.map(([name, module], at) => {
-    const directory = join(data, name)
-    mkdirSync(directory, { recursive: true })
-    const [place, address] = [directory, `${join(compiled, module)}?${at}`].map((text) => JSON.stringify(text))
-    return `console.log('\\n== ${name}')
-      process.chdir(${place})
-      await import(${address}).catch((error) => console.log('failed with', error))`
+  const pages = Object.entries(PAGES).map(([path, page]) => [nameOf(path), programOf(textOf(path), page, servers)])
+  return compile(compiled, {
+    ...Object.fromEntries(pages),
+    ...patternPrograms({ PATTERNS, patternProgram }),
+    api: apiProgram(API_READER, examples),
   })
-  const main = join(compiled, `main-${nameOf(programs[0]?.[0] ?? '')}.mjs`)
-  writeFileSync(main, [...steps, 'process.exit()'].join('\n'))
-  const env = { ...process.env, TROUPE_LOG_LEVEL: 'info', ...environment }
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, [main], { timeout: 240_000, env })
-  // A busy machine can stop the event loop of the program, which is no fault of the page.
-  const warnings = stderr.split('\n').filter((line) => line !== '' && !/EVENT_LOOP_BLOCKED|--trace-warnings/.test(line))
-  expect(warnings).toEqual([])
-  const outputs = stdout.split('\n== ').slice(1)
-  return new Map(
-    outputs.map((output) => {
-      const [name = '', ...lines] = output.split('\n')
-      return [name, lines.slice(0, -1)]
-    }),
-  )
 }
 
 describe('the code blocks of README and docs', () => {
@@ -117,12 +36,12 @@ describe('the code blocks of README and docs', () => {
   beforeAll(async () => {
     const installed = Object.values(SERVERS).filter(({ isInstalled }) => isInstalled)
     const servers = await Promise.all(installed.map((engine) => engine.start()))
-    complaints = await compile(servers)
+    complaints = await compileAll(servers)
     const [first = ''] = blocks('README.md', 'js')
     writeFileSync(join(compiled, 'first.mjs'), first)
     writeFileSync(join(compiled, 'application.mjs'), blocks('docs/guide/start/first-cluster.md', 'js').join('\n'))
     writeFileSync(join(compiled, 'quick.mjs'), blocks('docs/guide/start/quick-start.md', 'js').join('\n'))
-    printed = await run([
+    printed = await run(compiled, [
       ...running.map(([document]) => [document, `${nameOf(document)}.mjs`] as const),
       ['first', 'first.mjs'],
       ['first', 'first.mjs'],
@@ -168,7 +87,7 @@ describe('the code blocks of README and docs', () => {
       const file = join(compiled, 'docs-guide-data-locks-and-elections.mjs')
       const program = readFileSync(file, 'utf8').replace(/open\(\{ dataDir: .* \}\)/, 'open()')
       writeFileSync(join(compiled, 'client.mjs'), program)
-      const output = await run([['client', 'client.mjs']], { TROUPE_CONNECT: cluster.addresses.join(',') })
+      const output = await run(compiled, [['client', 'client.mjs']], { TROUPE_CONNECT: cluster.addresses.join(',') })
       expect(output.get('client')).toEqual(PAGES['docs/guide/data/locks-and-elections.md']?.prints)
     } finally {
       await cluster.close()

@@ -70,7 +70,9 @@ test(
     await Promise.all(loads.map((load) => load.stop()))
     for (const load of loads)
       expect(await stage.finish(load, client, { ...half, longestWriteMs: 1500 })).toEqual({ failed: [], unknown: 0 })
-    await expect(restart(first, 'earlier')).rejects.toThrow('VERSION_SKEW')
+    // A version with the same level can still return.
+    if (before === LEVEL) await restart(first, 'earlier')
+    else await expect(restart(first, 'earlier')).rejects.toThrow('VERSION_SKEW')
   }),
 )
 

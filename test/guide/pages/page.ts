@@ -6,7 +6,7 @@ import { hasNats, NatsServer } from '../../adapter/nats-server.ts'
 /** Pages by their paths. */
 export type Pages = Readonly<Record<string, Page>>
 
-interface Page {
+export interface Page {
   /** Code that a page expects its reader to have. */
   readonly reader?: string
   /** The last lines of the program. */
@@ -15,7 +15,7 @@ interface Page {
   readonly prints?: readonly unknown[]
   /** The program needs a server of this engine, and is only compiled where that is not installed. */
   readonly needs?: keyof typeof SERVERS
-  /** The program runs in the tests of its engine in `test/adapter/`, where a server runs already. */
+  /** The program needs a server that this test does not start. The tests of its engine are in `test/adapter/`. */
   readonly isOnlyCompiled?: boolean
 }
 
