@@ -35,9 +35,10 @@ export function readReport(report, growth, loose) {
     .replace(/\b(\w+)_2\b/g, '$1')
     .replace(/\b[A-Z]\w+/g, (name) => (loose.includes(name) ? `$${name}` : name))
   const { statements } = ts.createSourceFile('report.d.ts', code, ts.ScriptTarget.Latest, true)
-  const declarations = statements.flatMap((node) =>
-    ts.isVariableStatement(node) ? [...node.declarationList.declarations] : 'name' in node ? [node] : [],
-  )
+  const declarations = [
+    ...statements.filter((node) => 'name' in node),
+    ...statements.filter(ts.isVariableStatement).flatMap((node) => node.declarationList.declarations),
+  ]
   const shapes = declarations
     .filter((node) => nameOf(node).startsWith('$'))
     .map((node) => ({ claim: `${plain(nameOf(node))} can be declared`, code: text(node) }))
@@ -216,7 +217,7 @@ function argument(parameter) {
   const name = nameOf(parameter)
   if (dotDotDotToken) return `...${name}`
   const parts = type === undefined ? [] : ts.isIntersectionTypeNode(type) ? type.types : [type]
-  const keys = parts.filter(ts.isTypeLiteralNode).flatMap(({ members }) => members.filter(ts.isPropertySignature))
+  const keys = parts.flatMap((part) => (ts.isTypeLiteralNode(part) ? part.members.filter(ts.isPropertySignature) : []))
   const written = keys.map((key) => `${nameOf(key)}: ${name}[${keyOf(key)}]${key.questionToken ? '!' : ''}`)
   return written.length === 0 ? name : `{ ...${name}, ${written.join(', ')} }`
 }

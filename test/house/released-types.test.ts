@@ -99,11 +99,11 @@ describe('the check of released types', { tags: 'long' }, () => {
   })
   afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-  test.each(BREAKS)('fails if %s', (what, claim) => {
+  test.for(BREAKS)('fails if %s', ([what, claim]) => {
     expect(claimsOf(what).map((each) => each.slice(0, claim.length))).toContain(claim)
   })
 
-  test.each(ALLOWED)('passes if %s', (what) => {
+  test.for(ALLOWED)('passes if %s', ([what]) => {
     expect(claimsOf(what)).toEqual([])
   })
 })
