@@ -152,8 +152,9 @@ function member(instance, node) {
   if (ts.isMethodSignature(node) || ts.isMethodDeclaration(node))
     return calls(owner, place, isOptional ? `${access}!` : access, node)
   if (ts.isSetAccessor(node)) {
-    const { parameters } = node
-    return [probe(owner, `${place} can be set`, `(${parameters.map(text)}) => ${access} = ${parameters.map(nameOf)}`)]
+    return node.parameters.map((value) =>
+      probe(owner, `${place} can be set`, `(${text(value)}) => ${access} = ${nameOf(value)}`),
+    )
   }
   const { type, initializer } = /** @type {ts.PropertyDeclaration} */ (node)
   const old = `(${text(type ?? /** @type {ts.Node} */ (initializer))})${isOptional ? ' | undefined' : ''}`

@@ -27,6 +27,11 @@ describe.each(releases)('the manual of $version', ({ folder, textOf, pages, othe
   const compiled = join(folder, 'programs')
   const runnable = Object.entries(pages).filter(([, page]) => !page.isOnlyCompiled)
   const [readme] = blocksIn(textOf('README.md'), 'js')
+  const ofReadme = Object.entries({
+    // It runs twice, and keeps its data.
+    ...(readme !== undefined && { first: ['sent to ann', 'visit 2'] }),
+    ...('patterns' in others && { patterns: ['Ann 1 1 scheduler 1 tea tea-parcel'] }),
+  })
   let complaints: string
   let printed: ReadonlyMap<string, readonly string[]>
 
@@ -62,15 +67,9 @@ describe.each(releases)('the manual of $version', ({ folder, textOf, pages, othe
     expect(printed.get(path)).toEqual(page.prints ?? [])
   })
 
-  if (readme !== undefined)
-    test('has a first program that keeps its data from one run to the next', () => {
-      expect(printed.get('first')).toEqual(['sent to ann', 'visit 2'])
-    })
-
-  if ('patterns' in others)
-    test('has patterns that print what they did', () => {
-      expect(printed.get('patterns')).toEqual(['Ann 1 1 scheduler 1 tea tea-parcel'])
-    })
+  test.for(ofReadme)('has a README whose program `%s` prints what it did', ([name, lines]) => {
+    expect(printed.get(name)).toEqual(lines)
+  })
 })
 
 describe.each(releases)('the examples of $version', ({ folder, textOf, output }) => {

@@ -89,7 +89,7 @@ describe('the check of released types', { tags: 'long' }, () => {
     folder = mkdtempSync(join(root, 'temp', 'planted-'))
     const cases = [...BREAKS.map(([what, , ...edits]) => [what, ...edits] as const), ...ALLOWED]
     const entries = cases.map(([what, ...edits], at) => {
-      for (const [before] of edits) expect(RELEASED).toContain(before)
+      if (edits.some(([before]) => !RELEASED.includes(before))) throw new Error(`an edit of '${what}' does not fit`)
       const today = edits.reduce((text, [before, after]) => text.replace(before, after), RELEASED)
       writeFileSync(join(folder, `${at}.d.ts`), today)
       const names = today.includes('ExactSend') ? ['Send'] : []

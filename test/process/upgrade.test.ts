@@ -71,8 +71,8 @@ test(
     for (const load of loads)
       expect(await stage.finish(load, client, { ...half, longestWriteMs: 1500 })).toEqual({ failed: [], unknown: 0 })
     // A version with the same level can still return.
-    if (before === LEVEL) await restart(first, 'earlier')
-    else await expect(restart(first, 'earlier')).rejects.toThrow('VERSION_SKEW')
+    const outcome = await restart(first, 'earlier').then(() => 'has returned', String)
+    expect(outcome).toContain(before === LEVEL ? 'has returned' : 'VERSION_SKEW')
   }),
 )
 

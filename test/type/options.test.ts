@@ -29,43 +29,44 @@ import {
 } from '../../src/entry/index.ts'
 import type { SqsDriver } from '../../src/entry/sqs.ts'
 
-/** Only the compiler checks these functions: nothing calls them. */
-const compiles = (code: (troupe: Troupe, queue: TroupeQueue<string>) => unknown) => () =>
-  expectTypeOf(code).toBeFunction()
+/** Only the compiler checks such a function: nothing calls it. */
+type Code = (troupe: Troupe, queue: TroupeQueue<string>) => unknown
 
 describe('a type of options', () => {
-  test(
-    'has durations that are read as numbers, also inherited and nested ones',
-    compiles(
+  test('has durations that are read as numbers, also inherited and nested ones', () => {
+    const code: Code =
       () =>
-        (send: FlowChildOptions, fork: ForkOptions, flow: WorkflowOptions, tree: SupervisorOptions): number[] => [
-          (send.delay ?? 0) + (fork.timeout ?? 0),
-          typeof send.deduplicate === 'object' ? (send.deduplicate.window ?? 0) : 0,
-          flow.steps?.perKey?.rate?.per ?? 0,
-          tree.backOff?.(1) ?? 0,
-          ...(tree.children ?? []).map((child) => ('shutdown' in child ? child.shutdown : 0)),
-        ],
-    ),
-  )
+      (send: FlowChildOptions, fork: ForkOptions, flow: WorkflowOptions, tree: SupervisorOptions): number[] => [
+        (send.delay ?? 0) + (fork.timeout ?? 0),
+        typeof send.deduplicate === 'object' ? (send.deduplicate.window ?? 0) : 0,
+        flow.steps?.perKey?.rate?.per ?? 0,
+        tree.backOff?.(1) ?? 0,
+        ...(tree.children ?? []).map((child) => ('shutdown' in child ? child.shutdown : 0)),
+      ]
+    expectTypeOf(code).toBeFunction()
+  })
 
-  test(
-    'has rates, retention and policies that are read in their first form',
-    compiles(() => (queue: Required<QueueOptions>, topic: TopicOptions): [RateLimit, RetryPolicy, number, number] => [
-      queue.rate,
-      queue.retry,
-      queue.perKey.rate?.messages ?? 0,
-      topic.retention?.age ?? 0,
-    ]),
-  )
+  test('has rates, retention and policies that are read in their first form', () => {
+    const code: Code =
+      () =>
+      (queue: Required<QueueOptions>, topic: TopicOptions): [RateLimit, RetryPolicy, number, number] => [
+        queue.rate,
+        queue.retry,
+        queue.perKey.rate?.messages ?? 0,
+        topic.retention?.age ?? 0,
+      ]
+    expectTypeOf(code).toBeFunction()
+  })
 
-  test(
-    'fits the types that have only milliseconds',
-    compiles(() => (send: SendOptions, get: GetOptions): [CallOptions, ReadOptions] => [send, get]),
-  )
+  test('fits the types that have only milliseconds', () => {
+    const code: Code =
+      () =>
+      (send: SendOptions, get: GetOptions): [CallOptions, ReadOptions] => [send, get]
+    expectTypeOf(code).toBeFunction()
+  })
 
-  test(
-    'accepts texts, and fits its call',
-    compiles(async (_, queue) => {
+  test('accepts texts, and fits its call', () => {
+    const code: Code = async (_, queue) => {
       interface Mine extends SendOptions {
         readonly key: string
       }
@@ -73,19 +74,20 @@ describe('a type of options', () => {
       const options: QueueOptions = { rate: { limit: 1, per: '1m' }, retry: (_error, attempt) => `${attempt}s` }
       await queue.send('', mine)
       defineQueue('mail', options)
-    }),
-  )
+    }
+    expectTypeOf(code).toBeFunction()
+  })
 
-  test(
-    'keeps a text narrow after `satisfies`, so that its call accepts it',
-    compiles(async (_, queue) => {
+  test('keeps a text narrow after `satisfies`, so that its call accepts it', () => {
+    const code: Code = async (_, queue) => {
       const send = { delay: '5s', deduplicate: { id: 'a', window: '1m' } } satisfies SendOptions
       const rules = { lease: '1m', perKey: { rate: { limit: 1, per: '1s' } } } satisfies QueueOptions
       const cached = { ttl: '1h', cache: { maxStaleness: '1s' } } satisfies MapOptions
       await queue.send('', send)
       return [defineQueue('mail', rules), defineMap('users', cached)]
-    }),
-  )
+    }
+    expectTypeOf(code).toBeFunction()
+  })
 
   test('checks all its other fields', () => {
     expectTypeOf<SendOptions['priority']>().toEqualTypeOf<number | undefined>()
@@ -94,9 +96,8 @@ describe('a type of options', () => {
   })
 })
 
-test(
-  'a call refuses a text that is no duration',
-  compiles(async (troupe, queue) => {
+test('a call refuses a text that is no duration', () => {
+  const code: Code = async (troupe, queue) => {
     // @ts-expect-error
     await queue.send('', { delay: 'soon' })
     // @ts-expect-error
@@ -117,5 +118,6 @@ test(
     defineEntity('cart', { state: () => 0, handlers: {}, idle: 'soon' })
     // @ts-expect-error
     defineWorkflow('order', async () => 0, { timeout: 'soon' })
-  }),
-)
+  }
+  expectTypeOf(code).toBeFunction()
+})
