@@ -4,6 +4,7 @@ import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { HistoryAnswer, RunEventItem } from '../../src/tool/server/schema/answer/workflows.ts'
 import { type ApiError, call } from '../api/request.ts'
+import { bytes } from '../number.ts'
 import { ErrorText } from './error-text.tsx'
 import { Missing } from './failure.tsx'
 import { RunLink, type RunPlace } from './run-state.tsx'
@@ -47,6 +48,8 @@ function Content({ run: { workflow, id }, event: { index, at }, detached }: Cont
   const [event] = answer.items
   if (event?.at !== at) return <Empty>The run has begun a fresh history.</Empty>
   if (event.error !== undefined) return <ErrorText error={event.error} />
+  if (event.valueBytes !== undefined)
+    return <Empty>The result has {bytes(event.valueBytes)}, and is stored outside the history.</Empty>
   if (event.valueStart !== undefined) return <Empty>The value is too large for JSON. Read it in a program.</Empty>
   const linked = event.type === 'fork' ? workflow : detached
   if (linked !== undefined && typeof event.value === 'string')

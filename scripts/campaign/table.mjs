@@ -240,6 +240,12 @@ const REAL_NODES = {
     size: { counts: 'steps', default: 10_000, least: 1000 },
     isOnlyCampaign: true,
   },
+  'large-results': {
+    checks: 'an agent whose steps return a growing context finishes in less than 512 MB',
+    files: ['test/process/large-results.test.ts'],
+    title: 'context grows',
+    size: { counts: 'turns', default: 1000, least: 300 },
+  },
   'idle-actors': {
     checks: 'an idle actor takes less than 2 kB',
     files: ['test/process/actors.test.ts'],

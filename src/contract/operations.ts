@@ -212,6 +212,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       time: { args: ['name', 'options'], within: 'reads', isOptional: true },
       findLast: { args: ['name', 'plain', 'plain', 'options'], within: 'reads', isOptional: true },
       inspect: { args: ['name', 'plain', 'options'], within: 'reads' },
+      payload: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
       move: { args: ['name', 'plain', 'plain', 'options'] },
       remove: { args: ['name', 'plain', 'options'] },
       redrive: { args: ['name', 'plain', 'options'] },

@@ -118,6 +118,32 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
     await within(() => workflow.start('Ann', { id: 'a' }))
   })
 
+  test('a `commit` with more than 1,000,000 bytes fails its step, and its transaction books nothing', async () => {
+    const heavy = resultOf('heavy', ({ commit }) =>
+      transact(async (client) => {
+        await client.query("INSERT INTO bookings VALUES ('heavy', 1)")
+        return engine.within(client, () => commit('x'.repeat(1_000_000)))
+      }),
+    )
+    await expect(heavy).rejects.toMatchObject({ code: 'TOO_LARGE' })
+    expect(await booked('heavy')).toBe('')
+  })
+
+  test('the results of `commit` leave a history that has reached 8 MiB', async () => {
+    const own = postgres(server.address)
+    const think = ({ commit }: StepContext) =>
+      transact((client) => own.within(client, () => commit('x'.repeat(990_000))))
+    const agent = defineWorkflow('agent', async (run) => {
+      let length = 0
+      for (let turn = 0; turn < 10; turn++) length += (await run.step('think', think)).length
+      return length
+    })
+    await using program = await open({ driver: own, workflows: [agent] })
+    const run = await program.workflow(agent).start(undefined, LONG_TIMEOUT)
+    expect(await run.result(LONG_TIMEOUT)).toBe(9_900_000)
+    expect((await run.history(LONG_TIMEOUT)).filter((event) => 'valueBytes' in event)).toHaveLength(1)
+  })
+
   test.for(['greeting', 'absent'])('a signal from outside follows committed ones, in the workflow %s', async (name) => {
     const definition = name === 'greeting' ? greeting : defineWorkflow(name, greet)
     const run = await troupe.workflow(definition).start('Ann', LONG_TIMEOUT)

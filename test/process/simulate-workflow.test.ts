@@ -52,6 +52,17 @@ describe('a sound workflow', () => {
     expect(found.kills).toBeGreaterThanOrEqual(9)
   })
 
+  test('a large result reaches the code and its `undo` after each kill', async () => {
+    const undone = new Set<number>()
+    const agent = defineWorkflow('agent', async (run) => {
+      const undo = ({ length }: string): void => void undone.add(length)
+      throw new Error(`${(await run.step('think', () => 'x'.repeat(1_200_000), { undo })).length}`)
+    })
+    const found = await simulateWorkflow(agent, undefined)
+    expect(found).toMatchObject({ ok: true, state: 'failed', error: { message: '1200000' } })
+    expect([...undone]).toEqual([1_200_000])
+  })
+
   test('an order that times out or is cancelled is undone alike after each kill', async () => {
     expect(await simulateWorkflow(order, 2)).toMatchObject({ ok: true, state: 'failed', error: { code: 'TIMEOUT' } })
     const cancelled = await simulateWorkflow(order, 2, { interact: (run) => run.cancel() })

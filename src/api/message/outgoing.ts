@@ -12,6 +12,7 @@ import {
   shown,
 } from '../../base/argument.ts'
 import {
+  COLD_HEADER,
   encodeHeaders,
   FLOW_HEADER,
   HEADERS_LIMIT_BYTES,
@@ -61,6 +62,7 @@ const ADDED_HEADERS: readonly string[] = [
   PARENT_HEADER,
   FLOW_HEADER,
   LARGE_HEADER,
+  COLD_HEADER,
   MAX_ATTEMPTS_HEADER,
   RETRY_HEADER,
   ORIGIN_HEADER,

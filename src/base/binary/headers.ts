@@ -79,6 +79,8 @@ export const FLOW_HEADER = 'troupe-flow'
  * the upload. Only the driver reads it.
  */
 export const LARGE_HEADER = 'troupe-large'
+/** The header of a message that waits long and is seldom read. An engine may treat its payload as a large one. */
+export const COLD_HEADER = 'troupe-cold'
 /** The header of a message whose sender waits for the result. */
 export const REQUEST_HEADER = 'troupe-request'
 /** The header of a message that has its own limit of attempts. */

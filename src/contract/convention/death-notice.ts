@@ -27,6 +27,8 @@ export const NOTICE_TTL_MS: Readonly<Record<Listener, Millis>> = {
 export const LISTENERS = Object.keys(NOTICE_TTL_MS) as readonly Listener[]
 
 const NOTICE_QUEUE = /^([^~]*~)?troupe\/dead\/(hook|failure|history)\//
+/** Matches the queues that keep and delete the large results of workflows. */
+const OF_LARGE_RESULTS = /^([^~]*~)?troupe\/workflow\/large[/@]/
 
 /** The facts about a dead letter that the headers of a notice carry. The notice has its key and its payload. */
 export interface Death {
@@ -52,7 +54,7 @@ export function sourceOf(queue: string): string {
 
 /** Whether lists and metrics leave a queue out, because the application has not asked for it. */
 export function isHiddenQueue(queue: string): boolean {
-  return (NOTICE_QUEUE.exec(queue)?.[2] ?? 'hook') !== 'hook'
+  return (NOTICE_QUEUE.exec(queue)?.[2] ?? 'hook') !== 'hook' || OF_LARGE_RESULTS.test(queue)
 }
 
 /** The headers of the dead letter are nested, so that none of them acts on the notice. */

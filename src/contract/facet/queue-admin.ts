@@ -78,7 +78,7 @@ export interface InspectedMessage {
   readonly key: string
   /** Whether the message waits, is delayed, is with a consumer, is a dead letter, or is done. */
   readonly state: MessageState
-  /** The encoded value of the message; empty for a large payload, which only a worker can fetch. */
+  /** The encoded value of the message; empty for a large payload, which a worker or `payload` fetches. */
   readonly payload: Uint8Array
   /** The headers of the message, by their names. */
   readonly headers: Readonly<Record<string, string>>
@@ -159,6 +159,12 @@ export interface Messages {
   time?(queue: string, options: CallOptions): Promise<WallMillis | undefined>
   /** Describes a message; undefined if the queue does not know it. */
   inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined>
+  /**
+   * Reads the whole payload of a message, also a large one, and does not lease the message. Undefined if the message is
+   * done or unknown. Rejects with `DATA_DAMAGED` if the payload cannot be read. Without this method and `find`, the
+   * result of a workflow's step has at most 1,000,000 bytes.
+   */
+  payload?(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined>
   /**
    * Changes the time at which a message is due. Resolves with false if the message does not exist, or is a flow that
    * waits for its children.

@@ -38,6 +38,7 @@ export interface OutgoingMessage {
   /**
    * Strings that travel with the message. `traceparent` and `tracestate` are W3C trace context. `troupe-max-attempts`
    * replaces `maxAttempts` of the queue. `troupe-retry` is the message's backoff: `first factor most jitter`.
+   * `troupe-cold` says that the payload is seldom read, so an engine may treat it as a large one and keep it on disk.
    */
   readonly headers: Readonly<Record<string, string>>
   /** The delay of the message in milliseconds, or the time of its delivery. 0 means now. */

@@ -66,15 +66,16 @@ export class RoutedQueues {
 
   /**
    * The facet has an optional method only if each engine with this facet has it, because callers have other ways. They
-   * have none for searches, or for `reportDeaths`, where they ask `engineOfQueue` instead.
+   * have none for searches, or for `reportDeaths`, where they ask `engineOfQueue` instead. Only workflows call
+   * `payload`, so the engine of their queues decides.
    */
   #facet(name: RoutedFacet): Facet {
     const facets = this.#having(name).map((engine) => engine[name] as object as Facet)
-    const operations = operationsOf(name).filter(({ method }) =>
-      facets[['reportDeaths', 'find', 'findLast'].includes(method) ? 'some' : 'every'](
-        (facet) => facet[method] !== undefined,
-      ),
-    )
+    const operations = operationsOf(name).filter(({ method }) => {
+      if (method === 'payload') return this.#routes.find('troupe/workflow/')?.messages?.payload !== undefined
+      const has = (facet: Facet): boolean => facet[method] !== undefined
+      return ['reportDeaths', 'find', 'findLast'].includes(method) ? facets.some(has) : facets.every(has)
+    })
     return Object.fromEntries(operations.map((operation) => [operation.method, this.#methodOf(operation)]))
   }
 

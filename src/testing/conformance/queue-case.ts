@@ -1,6 +1,7 @@
 /** Conformance cases of queues: delivery, order, leases, retries, duplicates, and payloads that are sent in pieces. */
 
 import { equalBytes } from '../../base/binary/bytes.ts'
+import { COLD_HEADER } from '../../base/binary/headers.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { gather } from '../../call/gather.ts'
 import type { DeduplicationMode, Delivery, OutgoingMessage } from '../../contract/contract.ts'
@@ -515,6 +516,34 @@ export const LARGE_CASES: readonly Case[] = queueCases({
     const message = only(await scene.take(consumer, 1))
     check(equalBytes(await contentOf(message), payloadOf(2)), 'the redriven message must have the payload')
     await message.acknowledge({})
+    await consumer.return?.()
+  },
+  async 'an engine that reads payloads without a lease reads small, cold and large ones, until they are gone'(scene) {
+    const { queues, messages } = scene.driver
+    const sizes = [100, 200_000, LARGE_BYTES]
+    const ids: string[] = []
+    for (const size of sizes) {
+      const deduplication = { id: `${size}`, mode: 'drop' as const, window: 0 }
+      const message = {
+        ...MESSAGE,
+        payload: payloadOf(6).slice(0, size),
+        headers: { [COLD_HEADER]: '' },
+        deduplication,
+      }
+      await queues.send(scene.queue, message, {})
+      const id = (await messages.find(scene.name, deduplication.id, {})) ?? ''
+      const found = await messages.payload(scene.name, id, {})
+      check(found !== undefined && equalBytes(found, message.payload), `a payload of ${size} bytes must be unchanged`)
+      ids.push(id)
+    }
+    await messages.remove(scene.name, ids[2] ?? '', {})
+    const consumer = scene.consume()
+    for (let left = 2; left > 0; left--) {
+      const message = only(await scene.take(consumer, 1))
+      checkEqual([message.attempt, sizes.includes((await contentOf(message)).length)], [1, true], 'attempt, payload')
+      await message.acknowledge({})
+    }
+    for (const id of ids) checkEqual(await messages.payload(scene.name, id, {}), undefined, 'a payload that is gone')
     await consumer.return?.()
   },
   async 'a large message is deduplicated like a small one'(scene) {

@@ -259,6 +259,14 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     })
   }
 
+  payload(name: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {
+    return this.#calls.answer(options, () => {
+      const { live, dead } = this.#named(name)
+      const number = this.#numberOf(id)
+      return (live.get(number) ?? dead.get(number))?.payload.slice()
+    })
+  }
+
   move(name: string, id: string, to: { readonly dueAt: WallMillis }, options: CallOptions): Promise<boolean> {
     return this.#calls.answer(options, () => this.#named(name).move(this.#numberOf(id), to.dueAt))
   }

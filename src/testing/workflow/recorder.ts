@@ -6,6 +6,7 @@ import { decodeHead, type Head, hasEnded } from '../../api/workflow/history/head
 import { PLACEMENT } from '../../api/workflow/history/mail.ts'
 import { callTitle, type HistoryRecord, isOutcome } from '../../api/workflow/history/record.ts'
 import { endOf, RunStore, type StoreParts } from '../../api/workflow/history/store.ts'
+import { LargeValues } from '../../api/workflow/large/values.ts'
 import type { TransactionEffect } from '../../contract/contract.ts'
 import type { TestPorts } from './ports.ts'
 
@@ -92,7 +93,8 @@ export class Recorder {
     const title = this.titleOf(store.workflow, id)
     const records = (await store.readRecords(id, head, {})).slice(run.position)
     run.position += records.length
-    for (const record of records) this.#record(store, title, record)
+    for (const record of records)
+      this.#record(store, title, await new LargeValues(store).inlined({ run: id, nonce: head.nonce }, record, {}))
     if (hasEnded(head)) {
       const { state, value } = endOf(head)
       const end = state === 'completed' ? this.#show(store.values.decode(value)) : this.#error(store, value)

@@ -7,15 +7,18 @@ import { readRun, type StoredRun } from '../../api/workflow/call/inspect.ts'
 import type { RunListOptions } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
 import { frozenRules } from '../../api/workflow/frozen/rules.ts'
-import { readRecords, rowOf, writeRow } from '../../api/workflow/history/codec.ts'
+import { readRecords, rowOf, sizeOf, writeRow } from '../../api/workflow/history/codec.ts'
 import { decodeHead, encodeHead } from '../../api/workflow/history/head.ts'
 import { RunHistory } from '../../api/workflow/history/history.ts'
 import { callTitle } from '../../api/workflow/history/record.ts'
 import { RunValues } from '../../api/workflow/history/values.ts'
+import { LargeValues } from '../../api/workflow/large/values.ts'
 import { Replay } from '../../api/workflow/replay/replay.ts'
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import { required } from '../../base/assert.ts'
+import { fromBase64, toBase64 } from '../../base/binary/base64.ts'
 import { ByteWriter } from '../../base/binary/bytes.ts'
-import { isTroupeError, messageOf } from '../../base/error.ts'
+import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
 import { checkWorkflows } from './definitions.ts'
 import type { TestPorts } from './ports.ts'
 
@@ -35,25 +38,35 @@ export interface ReplayResult {
 interface NamedRun extends StoredRun {
   readonly workflow: string
   readonly id: string
+  /** Undefined for a saved run, whose records have all values. */
+  readonly large?: LargeValues
 }
 
 const SELECTION_OPTIONS: ReadonlySet<string> = new Set(['state', 'from', 'until', 'limit'])
 const FIRST_LINE = 'troupe runs 1'
 const LAST_LINE = 'end'
+/** The most bytes of the saved runs. Their text is a third longer, and V8 limits the length of a string. */
+const SAVED_LIMIT_BYTES = 300 * 1024 * 1024
 
-/** Each run is a line of JSON, so that people can delete runs from the text. Its head has all its records. */
+/** Each run is a line of JSON, so that people can delete runs from the text. Its head has all its records and values. */
 export async function save(
   troupe: Troupe,
   workflows: readonly WorkflowDefinition[],
   selection: RunSelection,
 ): Promise<string> {
   const lines: string[] = []
-  for await (const { workflow, id, head, records } of storedRuns(troupe, workflows, selection)) {
+  let total = 0
+  for await (const { workflow, id, head, records, large } of storedRuns(troupe, workflows, selection)) {
+    for (const record of records) total += sizeOf(record) + ((record.type === 'done' && record.large?.bytes) || 0)
+    if (total > SAVED_LIMIT_BYTES) {
+      const message = `saveRuns saves at most 300 MiB, and has ${total} bytes with run '${id}' of workflow '${workflow}': select fewer runs, or give replayRuns the Troupe itself`
+      throw new TroupeError('TOO_LARGE', message)
+    }
     const writer = new ByteWriter(1024)
-    for (const record of records) writeRow(writer, rowOf(record))
+    for (const record of records)
+      writeRow(writer, rowOf(await large.inlined({ run: id, nonce: head.nonce }, record, {})))
     const bytes = encodeHead({ ...head, pages: 0, tail: writer.take(0) }, new ByteWriter(1024))
-    const history = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
-    lines.push(JSON.stringify({ workflow, id, state: head.state, history }))
+    lines.push(JSON.stringify({ workflow, id, state: head.state, history: toBase64(bytes) }))
   }
   return [FIRST_LINE, ...lines, LAST_LINE, ''].join('\n')
 }
@@ -97,6 +110,8 @@ async function replayOne(ports: TestPorts, definition: WorkflowDefinition, run: 
     history,
     settled: () => ports.settled(),
     enter: (work) => ports.contexts.run(undefined, work, () => {}),
+    load: (value) =>
+      required(run.large, 'the large values of a run').get({ run: run.id, nonce: run.head.nonce }, value, {}),
     frozenRules,
   })
   while (replay.isBehind) await replay.advance()
@@ -125,7 +140,7 @@ async function* storedRuns(
   troupe: Troupe,
   workflows: readonly WorkflowDefinition[],
   selection: RunSelection,
-): AsyncGenerator<NamedRun> {
+): AsyncGenerator<Required<NamedRun>> {
   if (typeof troupe?.workflow !== 'function')
     throw badArgument('the source of the runs', 'an open Troupe, or for replayRuns a string from saveRuns', troupe)
   checkWorkflows(workflows)
@@ -140,7 +155,7 @@ async function* storedRuns(
         // The run has expired since it was listed.
         if (!isTroupeError(error, 'NOT_FOUND')) throw error
       })
-      if (run !== undefined) yield { ...run, workflow, id }
+      if (run !== undefined) yield { ...run, workflow, id, large: new LargeValues(store) }
     }
   }
 }
@@ -152,7 +167,7 @@ function savedRuns(text: string): NamedRun[] {
   return lines.map((line, at) => {
     try {
       const { workflow, id, history } = JSON.parse(line) as Record<'workflow' | 'id' | 'history', string>
-      const head = decodeHead(Uint8Array.from(atob(history), (character) => character.charCodeAt(0)))
+      const head = decodeHead(fromBase64(history))
       return { workflow, id, head, records: readRecords(head.tail) }
     } catch (error) {
       throw invalidArgument(

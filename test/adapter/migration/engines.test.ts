@@ -236,6 +236,24 @@ describe.skipIf(Postgres.programs() === undefined)(
         await until(async () => (await all(after.workflows.list({ workflow: 'idle' }))).some((run) => run.id === id))
       })
 
+      test('a run keeps the large result of a step, also one above the limit of a message on PostgreSQL', async () => {
+        const { source, target } = await pair(from, to)
+        const length = 65 * 2 ** 20
+        let steps = 0
+        const agent = defineWorkflow('agent', async (run) => {
+          const context = await run.step('think', () => Buffer.alloc(length, `step ${++steps}.`))
+          await run.signal('go')
+          return Buffer.alloc(length, 'step 1.').equals(context)
+        })
+        const before = await source.open({ workflows: [agent] })
+        const started = await before.workflow(agent).start(undefined, { id: 'a', ...LONG_TIMEOUT })
+        await until(async () => (await started.status())?.state === 'waiting')
+        await move(source, target)
+        const run = (await target.open({ workflows: [agent] })).workflow(agent).run('a')
+        await run.signal('go', undefined, LONG_TIMEOUT)
+        expect([await run.result(LONG_TIMEOUT), steps]).toEqual([true, 1])
+      })
+
       test('the way back replaces the old data, and a prepared target lets its programs wait', async () => {
         const { source, target, before } = await pair(from, to)
         await before.map(users).setMany([

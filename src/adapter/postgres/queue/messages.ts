@@ -144,6 +144,11 @@ export class PostgresMessages implements Messages {
     return result && doneMessage(id, result.value)
   }
 
+  async payload(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {
+    const found = await this.inspect(queue, id, options)
+    return found?.state === 'done' ? undefined : found?.payload
+  }
+
   async move(
     queue: string,
     id: string,

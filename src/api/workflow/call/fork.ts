@@ -22,6 +22,7 @@ import {
   recordsOf,
 } from '../history/record.ts'
 import { FORKING_MS } from '../history/store.ts'
+import { LargeValues } from '../large/values.ts'
 import type { Commander } from './commander.ts'
 import { readRun } from './inspect.ts'
 
@@ -48,6 +49,9 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
     { type: 'fork', origin: store.values.encode(wanted.origin, 'the origin') },
   ] as const
   const all = [...copied, ...marks.map((mark) => recordOf(mark, fresh.startedAt))]
+  const large = recordsOf(copied, 'done').flatMap((record) => record.large ?? [])
+  const from = { run: wanted.origin, nonce: origin.nonce }
+  await new LargeValues(store).copy(large, from, { run: id, nonce: fresh.nonce }, options)
   const pages = await store.writePages(id, fresh.nonce, all, options)
   const { version, seed, inputHash, givenHash, keep } = origin
   const plan = (draft: Draft): void => {

@@ -51,7 +51,7 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
   const detailsOf = (record: HistoryRecord): object | false => {
     switch (record.type) {
       case 'done':
-        return { ...callOf(record), ...content(record.value) }
+        return { ...callOf(record), ...content(record.value), valueBytes: record.large?.bytes }
       case 'retry':
       case 'failed':
         return { ...callOf(record), ...content(record.error, true) }

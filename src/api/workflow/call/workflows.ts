@@ -15,6 +15,7 @@ import { checkWorkflowName } from '../definition/define.ts'
 import type { TroupeWorkflow, TroupeWorkflows, WorkflowSummary, WorkflowSummaryOptions } from '../definition/handle.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import { RunStore } from '../history/store.ts'
+import { sweepLargeValues } from '../large/sweep.ts'
 import { Parking } from '../owner/parking.ts'
 import type { Resident } from '../owner/resident.ts'
 import { AWAIT_END, COMMAND, type ShardPorts, ShardRuns } from '../owner/shard-runs.ts'
@@ -66,6 +67,7 @@ export class Workflows {
         const commander = new Commander(store, router, parts, true)
         this.#commanders.set(definition.name, commander)
         new MailWorker(definition, commander, parts).begin()
+        if (definition === definitions[0]) sweepLargeValues(parts)
       },
     })
   }

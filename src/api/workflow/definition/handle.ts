@@ -97,6 +97,8 @@ export interface RunEvent {
   readonly began?: WallMillis
   /** The input of the run, a result, the value of a signal, or the workflow and id of a child. */
   readonly value?: unknown
+  /** Stands instead of `value` for a large result, which is stored outside the history: its encoded size. */
+  readonly valueBytes?: number
   /** The error of a failure. */
   readonly error?: FailureRecord
 }

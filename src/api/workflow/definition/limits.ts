@@ -7,7 +7,7 @@ import { checkBound } from '../../data/key.ts'
 export const WORKFLOW_NAME_LIMIT = 96
 const ID_LIMIT_BYTES = 1024
 const LABEL_LIMIT_BYTES = 256
-/** The most bytes of an input, a result or a signal. It leaves room for the rest of its record within one value. */
+/** The most bytes of a value in a history. It leaves room for the rest of its record within one value. */
 export const RUN_VALUE_LIMIT_BYTES = 1_000_000
 export const RUN_PROGRESS_LIMIT_BYTES = 16_384
 /** The most steps, sleeps, signals and children of a history, and its most bytes. */

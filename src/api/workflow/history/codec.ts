@@ -24,6 +24,8 @@ const TYPES = 'start done retry failed spawn signal cancel resume recovered end 
 /** These are a `release` with their position as its number. */
 const STOPS = ['cancelChild', 'killChild']
 const ROW_BYTES = 48
+/** Precedes the call of a `done` with a large value. Older programs know no such call, so they pause the run. */
+const LARGE = 'large-'
 
 type Slots<Field> = { readonly [Slot in 'subject' | 'number' | 'time' | 'bytes']?: Field }
 
@@ -74,6 +76,11 @@ export function rowOf(record: HistoryRecord): Row {
     isFormer,
   }
   if (type === 'cancelChild' || type === 'killChild') return { ...row, type: 'release', number: STOPS.indexOf(type) }
+  if (type === 'done' && record.large !== undefined) {
+    // The zero lets older tools decode these bytes.
+    const bytes = new TextEncoder().encode(`\0${record.large.id} ${record.large.bytes}`)
+    return { ...row, subject: LARGE + row.subject, bytes }
+  }
   // Version 0.4.0 knows only whether a step has written.
   return type === 'wrote' ? { ...row, time: Math.sign(row.time), bytes: new TextEncoder().encode(`${row.time}`) } : row
 }
@@ -88,6 +95,10 @@ export function readRecords(bytes: Uint8Array): HistoryRecord[] {
     if (type === 'retry') record.nextAt = row.nextAt
     else if (type === 'answer') record.isError = row.time !== 0
     else if (type === 'wrote') record.written = Number(new TextDecoder().decode(row.bytes)) || row.time
+    else if (type === 'done' && row.subject.startsWith(LARGE)) {
+      const [id, bytes] = new TextDecoder().decode(row.bytes.subarray(1)).split(' ').map(Number)
+      Object.assign(record, { call: row.subject.slice(LARGE.length), value: NO_BYTES, large: { id, bytes } })
+    }
     return record as HistoryRecord
   })
 }

@@ -20,6 +20,8 @@ export class RunHistory {
   /** How many steps, sleeps, signals and children the history has. */
   steps = 0
   bytes = 0
+  /** The size of the largest result outside the history, which the code may keep in memory. */
+  largest = 0
   hasSignals = false
   /** See `Head.notes`. */
   notes: readonly Note[] = NONE
@@ -73,6 +75,7 @@ export class RunHistory {
     this.records.push(record)
     this.#byIdentity.set(identityOf(record), record)
     this.bytes += sizeOf(record)
+    if (type === 'done') this.largest = Math.max(this.largest, record.large?.bytes ?? 0)
     this.hasSignals ||= type === 'signal'
     if (isCounted(record)) this.steps++
     if (type === 'recovered') this.#recoveredAt = [...this.#recoveredAt, record.at]

@@ -17,11 +17,18 @@ type Mailed = { sentAt?: WallMillis | undefined }
 /** Only steps have attempts: the number is 0 for other calls. */
 type Outcome = OfCall & Mailed & { attempt: number; began?: WallMillis }
 
+/** Names a result that is stored outside its history. */
+export interface LargeValue {
+  readonly id: number
+  readonly bytes: number
+}
+
 /** The fields of each type of record. Values and errors are encoded. */
 interface Fields {
   start: { value: Uint8Array }
   rules: { version: number }
-  done: Outcome & { value: Uint8Array }
+  /** With `large`, the value is empty. */
+  done: Outcome & { value: Uint8Array; large?: LargeValue | undefined }
   retry: Outcome & { error: Uint8Array; nextAt: WallMillis }
   failed: Outcome & { error: Uint8Array }
   wait: OfCall & { deadline: WallMillis }

@@ -162,7 +162,7 @@ export class ShardRuns implements Residents, Home {
       for (const [request, look] of this.#waiting.get(id) ?? []) if (look(head, history)) this.#forget(request)
     this.#parking.delete(resident)
     if (!resident.isIdle || head?.state === 'running') return
-    if (resident.isLive) this.#parking.add(resident, history.bytes, () => this.#evict(resident))
+    if (resident.isLive) this.#parking.add(resident, history.bytes + history.largest, () => this.#evict(resident))
     else this.#evict(resident)
   }
 

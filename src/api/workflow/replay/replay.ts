@@ -23,6 +23,7 @@ import {
   type HistoryRecord,
   isInert,
   isOutcome,
+  type LargeValue,
   type NewRecord,
   type OutcomeType,
   RULES_VERSION,
@@ -73,6 +74,7 @@ export interface ReplayPorts {
   readonly enter: (work: () => void) => void
   /** Called when the code does something without a record that has caused it. */
   readonly strayed?: () => void
+  readonly load: (value: LargeValue) => Promise<Uint8Array>
   readonly warn?: RulePorts['warn']
   readonly frozenRules: (version: number, ports: RulePorts) => Rules
 }
@@ -196,8 +198,10 @@ export class Replay implements Calls {
     this.now = Math.max(this.now, record.at)
     // This precedes the turn, whose microtasks must keep their order in each replay.
     for (const call of this.#failingCalls(record, due)) await call.noteCallers()
+    const large = due === undefined && record.type === 'done' && record.large
+    const whole = large ? { ...record, value: await this.load(large) } : record
     this.#activity = 'turn'
-    if (due === undefined) this.#take(record)
+    if (due === undefined) this.#take(whole)
     else this.#expire(due)
     // One signal at a time, so that it can decide a race before the next one finds its call.
     do {
@@ -213,6 +217,10 @@ export class Replay implements Calls {
     assert(name !== 'undone' || !this.undoing.scopes.has(this.#root), 'an undone run has no step left to undo')
     if (name === 'running' && this.open.size === 0 && !this.undoing.isStuck)
       this.#stray('awaits something other than the run')
+  }
+
+  load(value: LargeValue): Promise<Uint8Array> {
+    return this.#ports.load(value)
   }
 
   oweDeadlines(): void {
@@ -350,7 +358,9 @@ export class Replay implements Calls {
   #pass(record: HistoryRecord): void {
     this.position++
     if (isCounted(record)) this.#length.steps++
-    if (isCounted(record) || record.type === 'answer') this.#length.bytes += sizeOf(record)
+    if (record.type === 'done' && record.large !== undefined)
+      this.#length.bytes += sizeOf({ ...record, large: undefined }) + record.large.bytes
+    else if (isCounted(record) || record.type === 'answer') this.#length.bytes += sizeOf(record)
   }
 
   #owe(record: NewRecord): void {
@@ -555,7 +565,7 @@ export class Replay implements Calls {
     else if (type === 'failed')
       this.#close(call).reject(this.errorOf(record.error, call.child?.definition.options.errors))
     else {
-      this.undoing.done(call, record.value)
+      this.undoing.done(call, record.large ?? record.value)
       this.#close(call).resolve(record.value.length === 0 ? call.otherwise?.value : this.values.decode(record.value))
     }
   }

@@ -1,5 +1,7 @@
 /** Undoes the finished steps of a scope, the latest first. */
 
+import type { UndoContext } from '../definition/workflow.ts'
+import type { LargeValue } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
 import { type Call, DEFAULT_ATTEMPTS, type Work } from './call.ts'
 import { Scope } from './scope.ts'
@@ -8,13 +10,14 @@ import { Scope } from './scope.ts'
 interface Undoable {
   readonly call: Call
   readonly work: Work
-  readonly value: Uint8Array
+  readonly value: Uint8Array | LargeValue
 }
 
 interface UndoPorts {
   readonly values: RunValues
   readonly open: ReadonlyMap<string, Call>
   beginUndo(name: string, scope: Scope, work: Work): Promise<unknown>
+  load(value: LargeValue): Promise<Uint8Array>
   errorOf(value: Uint8Array): unknown
 }
 
@@ -39,7 +42,7 @@ export class Undoing {
     for (const goOn of this.#stuck.splice(0)) goOn()
   }
 
-  done(call: Call, value: Uint8Array): void {
+  done(call: Call, value: Undoable['value']): void {
     if (call.work?.undo !== undefined) this.#undoable.push({ call, work: call.work, value })
   }
 
@@ -92,9 +95,12 @@ export class Undoing {
   }
 
   workOf({ call, work, value }: Undoable, cause: Uint8Array): Work {
+    const undo = (bytes: Uint8Array, context: UndoContext): unknown =>
+      work.undo?.(this.#ports.values.decode(bytes) as never, context)
     return {
       ...work,
-      run: (context) => work.undo?.(this.#ports.values.decode(value) as never, context),
+      run: (context) =>
+        'id' in value ? this.#ports.load(value).then((bytes) => undo(bytes, context)) : undo(value, context),
       maxAttempts: Math.max(work.maxAttempts, DEFAULT_ATTEMPTS),
       heartbeatTimeout: Number.POSITIVE_INFINITY,
       undo: undefined,

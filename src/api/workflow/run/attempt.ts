@@ -13,7 +13,7 @@ import { isPromise } from '../../data/waiting.ts'
 import { decide } from '../../message/retry.ts'
 import { transactWith } from '../../message/transaction.ts'
 import type { Transaction, TransactionParts } from '../../message/transaction-run.ts'
-import { GRACE_MS, KEPT_ATTEMPTS, STEP_EFFECTS_LIMIT } from '../definition/limits.ts'
+import { GRACE_MS, KEPT_ATTEMPTS, RUN_VALUE_LIMIT_BYTES, STEP_EFFECTS_LIMIT } from '../definition/limits.ts'
 import type { UndoContext } from '../definition/workflow.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
 import { derived, hasCode } from '../history/values.ts'
@@ -116,7 +116,7 @@ export class StepAttempt {
     if (!this.#isWorking || this.#late !== undefined)
       throw new TroupeError('FENCED', `this attempt of ${title} is over: roll its transaction back`)
     this.choose('own')
-    await own.store(this.#encode(result), this.signal)
+    await own.store(this.#encode(result, RUN_VALUE_LIMIT_BYTES), this.signal)
     return result
   }
 
@@ -149,7 +149,7 @@ export class StepAttempt {
 
   /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
   async run(): Promise<boolean> {
-    const { parts } = this.#ports
+    const { parts, results } = this.#ports
     const [attempt, began] = [this.number, Math.floor(parts.engineClock.wallTime())]
     const done = (): Done => ({ type: 'done', call: this.call.key, attempt, began, value: this.#value })
     const earlier = this.#isRepeat ? OwnCommit.of(this.#ports, this.call.key) : undefined
@@ -165,7 +165,7 @@ export class StepAttempt {
       )
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
-      await this.#commit(done(), effects)
+      await this.#commit(await results.place(done()), effects)
       isCommitted = true
     }
     const working = transactWith(parts, (transaction) => this.#use(transaction), commit)
@@ -178,7 +178,7 @@ export class StepAttempt {
     } finally {
       this.#end()
     }
-    if (!isCommitted) await this.#ports.record(done())
+    if (!isCommitted) await this.#ports.record(await results.place(done()))
     return true
   }
 
@@ -260,7 +260,7 @@ export class StepAttempt {
     }
     this.#hasReturned = true
     this.#leaveToOwn()
-    this.#value = this.#encode(result)
+    this.#value = this.#encode(result, this.#ports.results.limit)
   }
 
   /** After `commit`, only the engine knows the outcome. The attempt has this error unless it finds its result there. */
@@ -270,10 +270,10 @@ export class StepAttempt {
     throw new TroupeError('CONFLICT', message)
   }
 
-  #encode(result: unknown): Uint8Array {
+  #encode(result: unknown, limit: number): Uint8Array {
     const { kind, key } = this.call
     try {
-      return kind === 'undo' ? NO_BYTES : this.#ports.values.encode(result, `the result of ${callTitle(key)}`)
+      return kind === 'undo' ? NO_BYTES : this.#ports.values.encode(result, `the result of ${callTitle(key)}`, limit)
     } catch (error) {
       // Another attempt would repeat work that is done, and return the same.
       this.#isFinal = true

@@ -26,6 +26,7 @@ import {
   type StreamEntry,
 } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
+import { LargeResults } from '../large/results.ts'
 import { NextInput } from '../replay/access.ts'
 import type { Call, Work } from '../replay/call.ts'
 import type { Replay } from '../replay/replay.ts'
@@ -106,11 +107,16 @@ export class Execution {
     this.#done = done
     this.#rung = rung
     this.#halted = halted
+    const isLeaving = (): boolean => this.isOver || parts.ending.aborted
+    const warn = (message: string): void => host.observer.warn(id, 'RUN_INTERRUPTED', message)
+    const holder = { run: id, nonce: head.nonce }
+    const results = new LargeResults({ store, log, holder, isLeaving, warn, broke: (error) => this.#broke(error) })
     this.replay = replayFor(host, {
       id,
       head,
       history,
       enter: (work) => enter(host, id, work),
+      load: (value) => results.load(value),
       // A step may cause this while the execution looks at the open calls.
       strayed: () => void Promise.resolve().then(() => this.poke()),
       warn: (message) => host.observer.warn(id, 'SIGNAL_UNREAD', message),
@@ -126,9 +132,10 @@ export class Execution {
           timeout: Number.POSITIVE_INFINITY,
         })),
       source: `${definition.name}/${head.nonce.toString(36)}`,
-      isLeaving: () => this.isOver || parts.ending.aborted,
+      results,
+      isLeaving,
       record: (record, effects) => this.#record(record, effects),
-      warn: (message) => host.observer.warn(id, 'RUN_INTERRUPTED', message),
+      warn,
     }
   }
 

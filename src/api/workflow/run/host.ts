@@ -11,6 +11,7 @@ import type { Command } from '../history/mail.ts'
 import type { RunLog } from '../history/run-log.ts'
 import type { RunStore } from '../history/store.ts'
 import { hasCode } from '../history/values.ts'
+import { LargeValues } from '../large/values.ts'
 import { Replay, type ReplayPorts } from '../replay/replay.ts'
 import type { RunObserver } from './observer.ts'
 
@@ -51,6 +52,7 @@ export function replayFor(
     frozenRules,
     settled: () => settled(parts),
     enter: (work) => parts.contexts.run(undefined, work, () => {}),
+    load: (value) => new LargeValues(store).get({ run: ports.id, nonce: ports.head.nonce }, value, {}),
     ...ports,
   })
 }

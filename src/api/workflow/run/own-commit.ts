@@ -17,6 +17,7 @@ import { PLACEMENT } from '../history/mail.ts'
 import { callTitle, type NewRecord, type OutcomeType } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { derived } from '../history/values.ts'
+import type { LargeResults } from '../large/results.ts'
 
 const CLAIMS = `troupe/workflow/step@${PLACEMENT}`
 /** How long a claim outlasts the record of its step, to refuse the statements that are still on their way. */
@@ -28,6 +29,7 @@ const HEAD_BYTES = 2
 export interface OwnCommitPorts {
   readonly parts: TransactionParts
   readonly log: Pick<RunLog, 'head' | 'history' | 'isHeld'>
+  readonly results: LargeResults
   /** The name of the workflow with the nonce of the history. */
   readonly source: string
   /** Whether a failure may be the result of this program's end, and must not be recorded. */
@@ -99,7 +101,10 @@ export class OwnCommit {
   /** Commits the record of a claimed step. A committed result takes the place of a failure. */
   async record(record: NewRecord<'done' | 'failed'>): Promise<void> {
     const value = required(this.#claim, 'the claim of a step')
-    const own: typeof record = this.hasResult ? { ...record, type: 'done', value: value.slice(HEAD_BYTES) } : record
+    const { results } = this.#ports
+    const own = this.hasResult
+      ? await results.place({ ...record, type: 'done', value: value.slice(HEAD_BYTES) })
+      : record
     const effects = [{ type: 'set', map: CLAIMS, key: this.#key, value, ttl: KEEP_MS }] as const
     await this.#ports.record(own, effects)
     // A killed run drops the record with its effects.

@@ -1,6 +1,12 @@
 /** Sends and fetches payloads that are too large for one command, in pieces. */
 
-import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, LARGE_HEADER } from '../../../base/binary/headers.ts'
+import {
+  COLD_HEADER,
+  encodeHeaders,
+  HEADERS_LIMIT_BYTES,
+  type Headers,
+  LARGE_HEADER,
+} from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import { randomId } from '../../../base/random.ts'
@@ -26,6 +32,9 @@ export interface PieceSizes {
 
 /** All pieces that are under way fit together into one slab of the log's payload cache. */
 const SIZES: PieceSizes = { whole: VALUE_LIMIT_BYTES, piece: 120 * 1024 }
+
+/** A smaller payload is not worth a file of its own, although it is seldom read. */
+const COLD_BYTES = 16 * 1024
 
 /**
  * How many pieces of one payload are sent, or fetched, at the same time. This bounds the memory that a transfer needs.
@@ -57,8 +66,8 @@ export class LargePayloads {
     this.#sizes = sizes
   }
 
-  isLarge(message: Content): boolean {
-    return message.payload.length > this.#sizes.whole
+  isLarge({ payload: { length }, headers }: Content): boolean {
+    return length > this.#sizes.whole || (length > COLD_BYTES && headers[COLD_HEADER] !== undefined)
   }
 
   /**

@@ -61,7 +61,7 @@ import { Consumption } from './consumption.ts'
 import { EffectParts, type EffectPorts } from './effects.ts'
 import { Flows, type Place } from './flows.ts'
 import type { FencedOptions } from './key-order.ts'
-import { LargePayloads, type PieceSizes } from './large.ts'
+import { LargePayloads, largeOf, PieceMissing, type PieceSizes } from './large.ts'
 import { reportLosses } from './losses.ts'
 import { type NoteFile, Notes, type SharedNotes } from './notes.ts'
 import { ResultWaits } from './results.ts'
@@ -265,6 +265,25 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
     if (found?.state !== 'leased') return found
     const holder = await askHolder(this.#router, { ...place, queue }, options)
     return holder === undefined ? found : { ...found, holder }
+  }
+
+  async payload(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {
+    const place = await this.#place(id, options)
+    const read = async (): Promise<InspectedMessage | undefined> => {
+      const found = await this.#read(queue, place, options)
+      return found?.state === 'done' ? undefined : found
+    }
+    const found = await read()
+    const name = found && largeOf(found.headers)
+    if (name === undefined) return found?.payload
+    try {
+      return await this.#large.fetch(name, { queue, shard: place.shard }, async () => options.signal?.throwIfAborted())
+    } catch (error) {
+      // The message may have been removed or replaced meanwhile.
+      if (!(error instanceof PieceMissing) || largeOf((await read())?.headers ?? {})?.upload === name.upload)
+        throw error
+      return this.payload(queue, id, options)
+    }
   }
 
   async move(queue: string, id: string, { dueAt }: { readonly dueAt: number }, options: CallOptions): Promise<boolean> {

@@ -1,6 +1,7 @@
 /** Writes any value of an application as JSON, and reads it back unchanged. `JsonValue` describes the forms. */
 
 import { badArgument, invalidArgument } from '../../../base/argument.ts'
+import { fromBase64, toBase64 } from '../../../base/binary/base64.ts'
 import { type DateValue, dateAt, parseTime } from '../../../base/calendar/date.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import { BODY_PARTS_LIMIT, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
@@ -29,8 +30,6 @@ const NUMBERS: ReadonlyMap<string, number> = new Map([
   ['-Infinity', Number.NEGATIVE_INFINITY],
   ['-0', -0],
 ])
-/** How many characters are passed to one call of `String.fromCharCode`. */
-const CHUNK = 8192
 /** About how many characters of a value's JSON may be repetitions of objects. */
 const MOST_REPEATED = 8 * 1024 * 1024
 /** About how many characters a name or a small value takes. */
@@ -147,7 +146,7 @@ export function fromJson(json: JsonValue, above: Above = []): unknown {
 
 /** Writes an object that is neither an array nor plain in its form with `$`; returns undefined for a plain one. */
 function formOf(value: object, inner: (part: unknown) => JsonValue): JsonValue | undefined {
-  if (value instanceof Uint8Array) return { $bytes: base64Of(value) }
+  if (value instanceof Uint8Array) return { $bytes: toBase64(value) }
   if (value instanceof Map) return { $map: Array.from(value, ([key, part]) => [inner(key), inner(part)]) }
   if (value instanceof Set) return { $set: Array.from(value, inner) }
   if (value instanceof RegExp) return { $regexp: [value.source, value.flags] }
@@ -161,7 +160,7 @@ function formOf(value: object, inner: (part: unknown) => JsonValue): JsonValue |
     return { $date: Number.isNaN(date.getTime()) ? 'invalid' : date.toISOString() }
   }
   return type === 'ArrayBuffer' || type in BUFFERS
-    ? { $buffer: [type, base64Of(bytesOf(value as ArrayBuffer | ArrayBufferView))] }
+    ? { $buffer: [type, toBase64(bytesOf(value as ArrayBuffer | ArrayBufferView))] }
     : undefined
 }
 
@@ -283,15 +282,9 @@ function bytesOf(buffer: ArrayBuffer | ArrayBufferView): Uint8Array {
     : new Uint8Array(buffer)
 }
 
-function base64Of(bytes: Uint8Array): string {
-  let text = ''
-  for (let at = 0; at < bytes.length; at += CHUNK) text += String.fromCharCode(...bytes.subarray(at, at + CHUNK))
-  return btoa(text)
-}
-
 function readBase64(form: string, json: JsonValue): Uint8Array {
   try {
-    if (typeof json === 'string') return Uint8Array.from(atob(json), (character) => character.charCodeAt(0))
+    if (typeof json === 'string') return fromBase64(json)
   } catch {
     // Ignore the error, because the value is refused below.
   }

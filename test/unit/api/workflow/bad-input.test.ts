@@ -179,7 +179,7 @@ test.each<[string, RegExp, (run: WorkflowRun) => unknown]>([
     /result of step 'a' cannot be stored/,
     (run) => run.step('a', () => stage.done.push('once') && work),
   ],
-  ['TOO_LARGE', /result of step 'a' cannot be stored/, (run) => run.step('a', () => sized(1_000_001))],
+  ['TOO_LARGE', /result of step 'a' cannot be stored/, (run) => run.step('a', () => new Uint8Array(2 ** 28))],
   ['TOO_LARGE', /step 'write' may have at most 1000/, (run) => writing(run, 1001)],
   ['TIMEOUT', /step 'a' did not finish/, (run) => run.step('a', never, { timeout: 10, maxAttempts: 1 })],
   ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(bad('1 day'))],
@@ -304,9 +304,10 @@ test.for([10_000, 10_001])(
 test('a history of 64 MiB stops its run, which then refuses signals', { tags: 'long' }, async () => {
   const large = sized(1_000_000)
   const hoarding = defineWorkflow('w', async (run) => {
-    for (;;) await run.step('a', () => large)
+    for (;;) await run.signal('go')
   })
   const run = await stage.run(hoarding)
+  for (let left = 68; left > 0; left--) await stage.tell(run.signal('go', large))
   expect(await run.status()).toMatchObject({ state: 'stuck', steps: 68, error: refusal('TOO_LARGE', /64 MiB/) })
   await expect(stage.tell(run.signal('go'))).rejects.toMatchObject(refusal('TOO_LARGE', /continueAsNew/))
 })

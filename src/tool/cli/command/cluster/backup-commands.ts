@@ -2,6 +2,7 @@
 
 import { unknownName } from '../../../../base/argument.ts'
 import type { CallOptions, NamedQueueStats } from '../../../../contract/contract.ts'
+import { isHiddenQueue } from '../../../../contract/convention/death-notice.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
 import type { CompleteDriver } from '../../../../contract/middleware/complete.ts'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
@@ -175,7 +176,7 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
     const options = { ...callOptions(line), pausesQueues, onProgress }
     const { isRepeated, ...restored } = await backups.restore(file.read, options)
     if (isRepeated) terminal.printError('troupe: this backup was restored before: nothing was changed')
-    else if (pausesQueues) await pauseScheduledQueues(driver, callOptions(line))
+    else if (pausesQueues) await correctPauses(driver, callOptions(line))
     return describe(restored)
   })
   const text = async (): Promise<readonly string[]> => {
@@ -198,10 +199,15 @@ async function queuesOfAllNamespaces(line: CommandLine, terminal: Terminal): Pro
   }
 }
 
-/** A shard pauses only the queues that it has, and a schedule creates its queue only when it first fires. */
-async function pauseScheduledQueues({ schedules, queueAdmin }: CompleteDriver, options: CallOptions): Promise<void> {
+/**
+ * A shard pauses only the queues that it has, and a schedule creates its queue only when it first fires. Nobody would
+ * resume a hidden queue.
+ */
+async function correctPauses({ schedules, queueAdmin }: CompleteDriver, options: CallOptions): Promise<void> {
   const queues = new Set((await schedules.schedules(options)).map(({ queue }) => queue))
   for (const queue of queues) await queueAdmin.pause(queue, true, options)
+  for (const { name } of await queueAdmin.queues(options))
+    if (isHiddenQueue(name)) await queueAdmin.pause(name, false, options)
 }
 
 async function cancelRestoration(backups: Backups, line: CommandLine): Promise<Result> {

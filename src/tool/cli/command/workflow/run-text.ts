@@ -3,7 +3,7 @@
 import type { FailureRecord } from '../../../../api/message/failure-record.ts'
 import type { RunEvent, RunStatus, RunSummary } from '../../../../api/workflow/definition/handle.ts'
 import { columns } from '../../terminal/layout.ts'
-import { elapsed, show, visible } from '../../terminal/text.ts'
+import { elapsed, show, size, visible } from '../../terminal/text.ts'
 
 /** How many characters of a value or an error a line shows. */
 const SHOWN_CHARACTERS = 200
@@ -55,8 +55,9 @@ export function timelineText(events: readonly RunEvent[], isFull: boolean): Prom
   return columns([['TIME', 'EVENT', 'CALL', 'ATTEMPT', 'TOOK', 'VALUE OR ERROR'], ...rows])
 }
 
-function detailOf({ type, kind, value, error }: RunEvent): unknown {
+function detailOf({ type, kind, value, valueBytes, error }: RunEvent): unknown {
   if (error !== undefined) return errorText(error)
+  if (valueBytes !== undefined) return `(a result of ${size(valueBytes)})`
   if (type === 'fork') return `of run '${show(value)}'`
   // Only a timeout gives these waits an event of their own.
   return kind === 'until' || kind === 'signal' ? 'timed out' : value
