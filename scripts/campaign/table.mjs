@@ -357,6 +357,16 @@ const VIRTUAL_TIME = {
     title: 'was away',
     size: { counts: 'returns', default: 1000 },
   },
+  'workflow-model': {
+    checks: 'random workflows see what they would see in plain JavaScript',
+    files: ['test/unit/api/workflow/random/model.test.ts'],
+    size: { counts: 'programs', default: 5000, least: 100 },
+  },
+  'workflow-versions': {
+    checks: 'random runs that a released version has begun end as they do under that version',
+    files: ['test/unit/api/workflow/random/released.test.ts'],
+    size: { counts: 'runs', default: 500 },
+  },
 }
 
 /** @satisfies {Record<string, Campaign>} */

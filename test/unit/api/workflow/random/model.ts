@@ -1,0 +1,342 @@
+/**
+ * What the manual says about waits, in plain promises. It has no history and no replay, and the interpreter tells it how
+ * the code uses each promise. Keep it independent of Troupe's source.
+ */
+
+import { combine, type Host, Interpreter, ignore, type Racer, type Run, type StepOptions } from './interpret.ts'
+import { type Outcome, outcomeOf } from './outcome.ts'
+import type { Combinator, Program } from './program.ts'
+
+/** What has happened at least once in a run. */
+type Occurrence =
+  /** A signal has passed a wait over, by rule 1. */
+  | 'passedOver'
+  /** A signal was given again, by rule 2. */
+  | 'givenAgain'
+  /** `run.race` has put a signal back. */
+  | 'putBack'
+  /** A `Promise.all` was asked again, and Troupe cannot see rightly whether it had lost. The model errs with Troupe. */
+  | 'misjudged'
+
+interface Signal {
+  readonly name: string
+  readonly value: string
+  /** The wait that has taken the signal. */
+  taker?: Call | undefined
+}
+
+/** A function of `run.race`, or the whole run. */
+interface Scope {
+  readonly parent?: Scope
+  isCancelled: boolean
+}
+
+/** A call of a combinator, or of `run.race`. */
+interface Group {
+  readonly method: Combinator | 'run.race'
+  readonly turn: number
+  readonly members: readonly Promise<unknown>[]
+  /** The members that have settled while the group was undecided. */
+  readonly seen: Set<Promise<unknown>>
+  promise?: Promise<unknown>
+  isDecided: boolean
+  hasRejected: boolean
+  /** Whether the group has lost a race in truth, and as far as Troupe can see. */
+  hasLost: boolean
+  seemsLost: boolean
+  isReplaced: boolean
+}
+
+class Call {
+  readonly promise: Promise<unknown>
+  readonly scope: Scope
+  readonly groups: Group[] = []
+  /** The name of the signal, if the call is a wait. */
+  name?: string
+  /** Resolves when the step has ended, with its `undo` if that is due. */
+  step?: Promise<StepOptions['undo']>
+  mayUndo = false
+  isOpen = true
+  hasListener = false
+  #resolve: (value: unknown) => void = ignore
+  #reject: (error: unknown) => void = ignore
+
+  constructor(scope: Scope) {
+    this.scope = scope
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+    this.promise.catch(ignore)
+  }
+
+  /** Rule 1: a wait takes no signal if all its uses are decided combinators. */
+  get takesSignal(): boolean {
+    return this.isOpen && (this.hasListener || this.groups.length === 0 || this.groups.some((each) => !each.isDecided))
+  }
+
+  /** Settles an open call. An error rejects it. */
+  end(value: unknown): void {
+    if (!this.isOpen) return
+    this.isOpen = false
+    if (value instanceof Error) this.#reject(value)
+    else this.#resolve(value)
+  }
+}
+
+export class Model implements Host {
+  readonly occurred = new Set<Occurrence>()
+  readonly #signals: Signal[] = []
+  /** All calls, the oldest first. */
+  readonly #calls = new Map<Promise<unknown>, Call>()
+  readonly #groups: Group[] = []
+  /** For each chain, the promise at its beginning. */
+  readonly #roots = new Map<Promise<unknown>, Promise<unknown>>()
+  readonly #agenda: { at: number; happen: () => void }[] = []
+  readonly #undone: string[] = []
+  #now = 0
+  #turn = 0
+
+  async execute(program: Program): Promise<Outcome> {
+    for (const each of program.happenings)
+      if (each.kind === 'signal') this.#at(each.at, () => this.#signals.push({ name: each.name, value: each.value }))
+    const interpreter = new Interpreter(this, 0)
+    let outcome: Outcome | undefined
+    void interpreter.execute(this.#run({ isCancelled: false }), program).then(() => {
+      outcome = outcomeOf('completed', interpreter.trace, this.#undone)
+    })
+    for (;;) {
+      await microtasks()
+      if (outcome !== undefined) return outcome
+      this.#turn++
+      if (this.#giveSignal()) continue
+      const event = this.#agenda.shift()
+      if (event === undefined) throw new Error('the model has no event left')
+      this.#now = event.at
+      event.happen()
+    }
+  }
+
+  listen(promise: Promise<unknown>): Promise<unknown> {
+    const call = this.#calls.get(promise)
+    if (call !== undefined) call.hasListener = true
+    return promise
+  }
+
+  keep(): void {}
+
+  derive(promise: Promise<unknown>, chain: Promise<unknown>): Promise<unknown> {
+    this.#roots.set(chain, this.#rootOf(promise))
+    return chain
+  }
+
+  combine(method: Combinator, members: readonly Promise<unknown>[]): Promise<unknown> {
+    const group = this.#group(method, members, (winner) => {
+      if (method === 'race' || method === 'any') this.#markLosers(group, winner)
+    })
+    if (method === 'all') this.#replaceLosers(group)
+    group.promise = combine(method, members)
+    return group.promise
+  }
+
+  outerRun(own: Run): Run {
+    return own
+  }
+
+  now(): number {
+    return this.#now
+  }
+
+  sleepUntil(time: number): Promise<void> {
+    return new Promise((resolve) => this.#at(time, resolve))
+  }
+
+  undone(step: string): void {
+    this.#undone.push(step)
+  }
+
+  /** Events of the same time happen in the order of their creation. */
+  #at(time: number, happen: () => void): void {
+    const at = Math.max(time, this.#now)
+    this.#agenda.splice(this.#agenda.findLastIndex((each) => each.at <= at) + 1, 0, { at, happen })
+  }
+
+  /** Gives the oldest signal that finds a wait to its oldest wait. */
+  #giveSignal(): boolean {
+    for (const signal of this.#signals.filter(({ taker }) => taker === undefined)) {
+      const waits = [...this.#calls.values()].filter((call) => call.name === signal.name && call.isOpen)
+      signal.taker = waits.find((wait) => wait.takesSignal)
+      if (signal.taker !== waits[0]) this.occurred.add('passedOver')
+      if (signal.taker === undefined) continue
+      signal.taker.end(signal.value)
+      return true
+    }
+    return false
+  }
+
+  #giveBack(call: Call, occurrence: Occurrence): void {
+    const signal = this.#signals.find(({ taker }) => taker === call)
+    if (signal === undefined) return
+    signal.taker = undefined
+    this.occurred.add(occurrence)
+  }
+
+  #run(scope: Scope): Run {
+    const call = (begin: (call: Call) => void): Promise<unknown> => {
+      const made = new Call(scope)
+      this.#calls.set(made.promise, made)
+      if (isCancelled(scope)) made.end(failure('CANCELLED'))
+      else begin(made)
+      return made.promise
+    }
+    const endAfter = (made: Call, duration: number, value: unknown): void =>
+      this.#at(this.#now + duration, () => made.end(value))
+    return {
+      now: () => this.#now,
+      sleep: (duration) => call((made) => endAfter(made, duration, undefined)),
+      until: (_, { timeout }) => call((made) => endAfter(made, timeout, false)),
+      signal: (name, options) =>
+        call((made) => {
+          made.name = name
+          if (options !== undefined) endAfter(made, options.timeout, options.otherwise ?? failure('TIMEOUT'))
+        }),
+      step: (_, work, { undo }) =>
+        call((made) => {
+          made.mayUndo = undo !== undefined
+          made.step = work({ attempt: 1 })
+            .catch((error: unknown) => error)
+            .then((result) => {
+              made.end(result)
+              return result instanceof Error ? undefined : undo
+            })
+        }),
+      race: (members) => call((made) => this.#race(made, members)),
+      scope: lacking,
+      child: lacking,
+      handle: lacking,
+    }
+  }
+
+  /** Follows the members until one of them decides the group. */
+  #group(method: Group['method'], members: Group['members'], decided: (by: Promise<unknown>) => void): Group {
+    const flags = { isDecided: false, hasRejected: false, hasLost: false, seemsLost: false, isReplaced: false }
+    const group: Group = { method, members, turn: this.#turn, seen: new Set(), ...flags }
+    this.#groups.push(group)
+    let left = members.length
+    for (const member of members) {
+      this.#calls.get(member)?.groups.push(group)
+      const settled = (isError: boolean): void => {
+        if (group.isDecided) return
+        group.seen.add(member)
+        const goesOn = method === 'allSettled' || method === (isError ? 'any' : 'all')
+        if (--left > 0 && goesOn) return
+        group.isDecided = true
+        group.hasRejected = isError
+        decided(member)
+      }
+      member.then(
+        () => settled(false),
+        () => settled(true),
+      )
+    }
+    return group
+  }
+
+  #rootOf(promise: Promise<unknown>): Promise<unknown> {
+    return this.#roots.get(promise) ?? promise
+  }
+
+  #markLosers(race: Group, winner: Promise<unknown>): void {
+    const losers = race.members.filter((member) => member !== winner).map((member) => this.#rootOf(member))
+    for (const group of this.#groups.slice(0, this.#groups.indexOf(race))) {
+      if (group.promise !== undefined && losers.includes(group.promise)) group.hasLost = true
+      if (group.turn === race.turn && !group.isDecided && this.#calls.has(this.#rootOf(winner))) group.seemsLost = true
+    }
+  }
+
+  #waitsOf(group: Group): Call[] {
+    return group.members.flatMap((member) => this.#calls.get(member) ?? []).filter(({ name }) => name !== undefined)
+  }
+
+  /** Rule 2. */
+  #replaceLosers(next: Group): void {
+    const namesOf = (group: Group): string =>
+      this.#waitsOf(group)
+        .map(({ name }) => String(name))
+        .sort()
+        .join()
+    const names = namesOf(next)
+    if (names === '') return
+    const earlier = this.#groups.filter(
+      (group) => group !== next && group.method === 'all' && !group.isReplaced && namesOf(group) === names,
+    )
+    if (earlier.some((group) => !group.hasRejected && group.hasLost !== group.seemsLost)) this.occurred.add('misjudged')
+    const losers = earlier.filter((group) => group.hasRejected || group.seemsLost)
+    for (const loser of losers) loser.isReplaced = true
+    for (const wait of losers.flatMap((loser) => this.#waitsOf(loser))) {
+      const listens = (group: Group): boolean => !group.isReplaced && (!group.isDecided || group.seen.has(wait.promise))
+      if (wait.hasListener || wait.groups.some(listens)) continue
+      wait.isOpen = false
+      this.#giveBack(wait, 'givenAgain')
+    }
+  }
+
+  #race(race: Call, members: Record<string, Racer>): void {
+    const entries = Object.entries(members).map(([name, member]) => {
+      if (typeof member !== 'function') return { name, promise: member }
+      const scope = { parent: race.scope, isCancelled: false }
+      return { name, scope, promise: member(this.#run(scope)) }
+    })
+    const promises = entries.map(({ promise }) => promise)
+    this.#group('run.race', promises, (first) => {
+      const winner = entries.find(({ promise }) => promise === first)
+      const steps = entries.filter((entry) => entry !== winner).flatMap((loser) => this.#cancel(loser))
+      const end = (): Promise<void> =>
+        first.then(
+          (value) => race.end({ name: winner?.name, value }),
+          (error: unknown) => race.end(error),
+        )
+      void (steps.length === 0 ? end() : undoInReverse(steps).then(end))
+    })
+  }
+
+  /** Cancels a loser of `run.race`, and returns its steps that have an `undo`. */
+  #cancel({ scope, promise }: { scope?: Scope; promise: Promise<unknown> }): Call[] {
+    if (scope !== undefined) scope.isCancelled = true
+    const calls = [...this.#calls.values()].filter((call) =>
+      scope === undefined ? call.promise === promise && call.step !== undefined : isWithin(call.scope, scope),
+    )
+    for (const call of calls) {
+      call.end(failure('CANCELLED'))
+      this.#giveBack(call, 'putBack')
+    }
+    return calls.filter((call) => call.mayUndo)
+  }
+}
+
+/** A running step finishes first, and is undone if it succeeds. */
+async function undoInReverse(steps: readonly Call[]): Promise<void> {
+  for (const { step } of steps.toReversed()) await (await step)?.()
+}
+
+function isCancelled(scope: Scope | undefined): boolean {
+  return scope !== undefined && (scope.isCancelled || isCancelled(scope.parent))
+}
+
+function isWithin(scope: Scope | undefined, outer: Scope): boolean {
+  return scope !== undefined && (scope === outer || isWithin(scope.parent, outer))
+}
+
+function lacking(): never {
+  throw new Error('the model lacks this call of `run`')
+}
+
+function failure(code: string): Error {
+  return Object.assign(new Error(code), { code })
+}
+
+async function microtasks(): Promise<void> {
+  await Promise.resolve()
+  // From within a promise's reaction, the next tick comes after all reactions that follow.
+  await new Promise((resolve) => process.nextTick(resolve))
+}

@@ -1,0 +1,37 @@
+/** Random runs that a released version has begun. Its own build is the control. */
+
+import { expect, test } from 'vitest'
+import { IS_CAMPAIGN, sizeOf } from '../../../../campaign.ts'
+import { loadBuild } from './builds.ts'
+import { Execution, TODAY } from './execute.ts'
+import { type Dialect, generate } from './generate.ts'
+import { type Comparison, disagreement } from './outcome.ts'
+
+const RUNS = sizeOf('workflow-versions', 100)
+const COMMITS = { '0.3.0': '1fb6402', '0.4.0': 'dd6cb98' }
+
+type Release = Exclude<Dialect, 'today'>
+
+test.each<[string, [Release, ...Release[]], number]>([
+  ['0.3.0 has begun', ['0.3.0'], 0.4],
+  ['0.4.0 has begun', ['0.4.0'], 0.4],
+  ['0.3.0 has begun and 0.4.0 has continued', ['0.3.0', '0.4.0'], 0.2],
+])('random runs that %s end as they do without an upgrade', { tags: 'long' }, async (_, releases, share) => {
+  const builds = await Promise.all(releases.map((release) => loadBuild(COMMITS[release])))
+  let upgraded = 0
+  let seed = 0
+  let isUpgraded = false
+  const compare: Comparison = async (program) => {
+    const control = new Execution(program, builds)
+    const expected = await control.outcome()
+    isUpgraded = control.unfinished[builds.length - 1] === true
+    return { expected, actual: await new Execution(program, [...builds, TODAY]).outcome() }
+  }
+  // A run that has ended before the upgrade must stay as it is too, but does not count.
+  while (upgraded < RUNS * share) {
+    const report = await disagreement(generate(++seed, releases[0]), compare)
+    expect(report, `seed ${seed}, in which move ${builds.length} is the upgrade`).toBeUndefined()
+    if (isUpgraded) upgraded++
+  }
+  if (IS_CAMPAIGN) console.log(`${upgraded} of ${seed} runs were unfinished at the upgrade.`)
+})
