@@ -139,7 +139,6 @@ export class Execution {
       keep: (promise) => void this.#kept.add(promise),
       derive: (_, chain) => chain,
       combine,
-      outerRun: (_, outer) => outer,
       now: () => time.wallTime(),
       sleepUntil: (end) => sleep(end - time.wallTime()),
       undone: (step) => {

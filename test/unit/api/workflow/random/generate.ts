@@ -141,7 +141,7 @@ class Generator {
     const id = ++this.#ids
     const wait: Expression = { kind: 'variable', id }
     const round = (inner: Place): Statement[] => {
-      const members: Member[] = [this.#chance(0.8) ? { of: wait } : { of: wait, through: 'own' }, this.#member(inner)]
+      const members: Member[] = [this.#chance(0.8) ? { of: wait } : { of: wait, isFunction: true }, this.#member(inner)]
       if (this.#chance(0.5)) members.reverse()
       return [this.#await({ kind: 'race', members }), ...this.#some(0, 1, () => this.#await(this.#call(inner)))]
     }
@@ -202,13 +202,13 @@ class Generator {
   #member(outer: Place): Member {
     if (this.#chance(0.45)) return { of: this.#call(outer) }
     const place = { ...outer, variables: [], isRacing: true }
-    const through = pick(this.#random, ['own', 'own', 'outer'] as const)
-    return this.#choose<Member>(
-      [1, () => ({ through, of: this.#call(place) })],
-      [2, () => ({ through, of: this.#approvals(place) })],
-      [1, () => ({ through, of: this.#expression(place) })],
-      [3, () => ({ through, of: this.#helper(place, [this.#await(this.#call(place))]) })],
+    const of = this.#choose<Expression>(
+      [1, () => this.#call(place)],
+      [2, () => this.#approvals(place)],
+      [1, () => this.#expression(place)],
+      [3, () => this.#helper(place, [this.#await(this.#call(place))])],
     )
+    return { isFunction: true, of }
   }
 
   /**
@@ -219,7 +219,7 @@ class Generator {
     const steps = [this.#step(place, false), ...this.#some(1, 2, () => this.#step(place, true))]
     const calls = [...this.#some(0, 1, () => this.#signal()), ...steps, this.#signal()]
     const body = calls.map((of): Statement => ({ kind: 'await', site: ++this.#ids, of, throws: true }))
-    return { through: pick(this.#random, ['own', 'outer'] as const), of: { kind: 'helper', body } }
+    return { isFunction: true, of: { kind: 'helper', body } }
   }
 
   #call(place: Place): Expression {

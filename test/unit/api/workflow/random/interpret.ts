@@ -47,8 +47,6 @@ export interface Host {
   /** Returns the chain, which the code has made from the promise. */
   derive(promise: Promise<unknown>, chain: Promise<unknown>): Promise<unknown>
   combine(method: Combinator, members: readonly Promise<unknown>[]): Promise<unknown>
-  /** The `run` for a function of `run.race` that ignores its own. */
-  outerRun(own: Run, outer: Run): Run
   /** The clock of steps. Like `run.now()`, it is a multiple of the period when the run starts. */
   now(): number
   sleepUntil(time: number): Promise<void>
@@ -175,12 +173,9 @@ export class Interpreter {
     return this.#host.derive(promise, chain)
   }
 
-  #racer({ of, through }: Member, context: Context): Racer {
-    if (through === undefined) return this.#evaluate(of, context)
-    return (own) => {
-      const run = through === 'own' ? own : this.#host.outerRun(own, context.run)
-      return this.#host.listen(this.#evaluate(of, { ...context, run, lines: this.trace.racing }))
-    }
+  #racer({ of, isFunction }: Member, context: Context): Racer {
+    if (!isFunction) return this.#evaluate(of, context)
+    return (run) => this.#host.listen(this.#evaluate(of, { ...context, run, lines: this.trace.racing }))
   }
 
   /** A step ends at a fixed time, also if a move makes it begin again. */

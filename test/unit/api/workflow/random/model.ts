@@ -40,6 +40,8 @@ interface Group {
   readonly seen: Set<Promise<unknown>>
   promise?: Promise<unknown>
   isDecided: boolean
+  /** The turn in which the group was decided. */
+  lastTurn?: number
   hasRejected: boolean
   /** Whether the group has lost a race in truth, and as far as Troupe can see. */
   hasLost: boolean
@@ -70,9 +72,9 @@ class Call {
     this.promise.catch(ignore)
   }
 
-  /** Rule 1: a wait takes no signal if all its uses are decided combinators. */
+  /** Rule 1: a wait takes no signal if all its uses are combinators that are decided or replaced. */
   get takesSignal(): boolean {
-    return this.isOpen && (this.hasListener || this.groups.length === 0 || this.groups.some((each) => !each.isDecided))
+    return this.isOpen && (this.hasListener || this.groups.length === 0 || this.groups.some(isWaiting))
   }
 
   /** Settles an open call. An error rejects it. */
@@ -94,6 +96,8 @@ export class Model implements Host {
   readonly #roots = new Map<Promise<unknown>, Promise<unknown>>()
   readonly #agenda: { at: number; happen: () => void }[] = []
   readonly #undone: string[] = []
+  /** The turns in which the code has made a call. */
+  readonly #busyTurns = new Set<number | undefined>()
   #now = 0
   #turn = 0
 
@@ -132,15 +136,12 @@ export class Model implements Host {
 
   combine(method: Combinator, members: readonly Promise<unknown>[]): Promise<unknown> {
     const group = this.#group(method, members, (winner) => {
-      if (method === 'race' || method === 'any') this.#markLosers(group, winner)
+      if (isRace(group)) this.#markLosers(group, winner)
     })
+    if (isRace(group)) this.#watchAsTroupe(group)
     if (method === 'all') this.#replaceLosers(group)
     group.promise = combine(method, members)
     return group.promise
-  }
-
-  outerRun(own: Run): Run {
-    return own
   }
 
   now(): number {
@@ -185,6 +186,7 @@ export class Model implements Host {
     const call = (begin: (call: Call) => void): Promise<unknown> => {
       const made = new Call(scope)
       this.#calls.set(made.promise, made)
+      this.#busyTurns.add(this.#turn)
       if (isCancelled(scope)) made.end(failure('CANCELLED'))
       else begin(made)
       return made.promise
@@ -231,6 +233,7 @@ export class Model implements Host {
         const goesOn = method === 'allSettled' || method === (isError ? 'any' : 'all')
         if (--left > 0 && goesOn) return
         group.isDecided = true
+        group.lastTurn = this.#turn
         group.hasRejected = isError
         decided(member)
       }
@@ -248,10 +251,30 @@ export class Model implements Host {
 
   #markLosers(race: Group, winner: Promise<unknown>): void {
     const losers = race.members.filter((member) => member !== winner).map((member) => this.#rootOf(member))
-    for (const group of this.#groups.slice(0, this.#groups.indexOf(race))) {
-      if (group.promise !== undefined && losers.includes(group.promise)) group.hasLost = true
-      if (group.turn === race.turn && !group.isDecided && this.#calls.has(this.#rootOf(winner))) group.seemsLost = true
+    for (const group of this.#groups) if (group.promise !== undefined && losers.includes(group.promise)) group.hasLost = true
+  }
+
+  /** A `Promise.all` seems to lose if it is incomplete when a visible member would decide the next race. */
+  #watchAsTroupe(race: Group): void {
+    const rivals = this.#groups.filter((group) => group.method === 'all' && this.#nextRace(group) === race)
+    const decide = (): void => {
+      for (const rival of rivals) if (!rival.isDecided) rival.seemsLost = true
     }
+    for (const member of race.members)
+      if (this.#isVisible(member)) member.then(decide, race.method === 'race' ? decide : ignore)
+  }
+
+  /** JavaScript shows Troupe only those members that are calls of `run`, or chains of them. */
+  #isVisible(member: Promise<unknown>): boolean {
+    return this.#calls.has(this.#rootOf(member))
+  }
+
+  /** The race that Troupe takes for the one that a `Promise.all` is in. */
+  #nextRace(all: Group): Group | undefined {
+    return this.#groups
+      .slice(this.#groups.indexOf(all))
+      .filter((group) => isRace(group) && group.turn === all.turn)
+      .find(({ members }) => members.some((member) => this.#isVisible(member)))
   }
 
   #waitsOf(group: Group): Call[] {
@@ -270,14 +293,13 @@ export class Model implements Host {
     const earlier = this.#groups.filter(
       (group) => group !== next && group.method === 'all' && !group.isReplaced && namesOf(group) === names,
     )
-    if (earlier.some((group) => !group.hasRejected && group.hasLost !== group.seemsLost)) this.occurred.add('misjudged')
-    const losers = earlier.filter((group) => group.hasRejected || group.seemsLost)
+    // If the code goes on when a loser completes, then it seems to have read that loser.
+    const losers = earlier.filter((all) => all.hasRejected || (all.seemsLost && !this.#busyTurns.has(all.lastTurn)))
+    if (earlier.some((all) => (all.hasRejected || all.hasLost) !== losers.includes(all))) this.occurred.add('misjudged')
     for (const loser of losers) loser.isReplaced = true
     for (const wait of losers.flatMap((loser) => this.#waitsOf(loser))) {
       const listens = (group: Group): boolean => !group.isReplaced && (!group.isDecided || group.seen.has(wait.promise))
-      if (wait.hasListener || wait.groups.some(listens)) continue
-      wait.isOpen = false
-      this.#giveBack(wait, 'givenAgain')
+      if (!wait.hasListener && !wait.groups.some(listens)) this.#giveBack(wait, 'givenAgain')
     }
   }
 
@@ -317,6 +339,14 @@ export class Model implements Host {
 /** A running step finishes first, and is undone if it succeeds. */
 async function undoInReverse(steps: readonly Call[]): Promise<void> {
   for (const { step } of steps.toReversed()) await (await step)?.()
+}
+
+function isRace({ method }: Group): boolean {
+  return method === 'race' || method === 'any'
+}
+
+function isWaiting(group: Group): boolean {
+  return !group.isDecided && !group.isReplaced
 }
 
 function isCancelled(scope: Scope | undefined): boolean {

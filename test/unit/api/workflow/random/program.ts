@@ -42,8 +42,7 @@ export interface Chain {
 /** A member of `run.race`. */
 export interface Member {
   of: Expression
-  /** Makes the member a function, which uses this `run`. */
-  through?: 'own' | 'outer'
+  isFunction?: true
 }
 
 /** An expression whose value is a promise. */
@@ -154,6 +153,6 @@ function print(expression: Expression): string {
   }
 }
 
-function printMember({ of, through }: Member, at: number): string {
-  return `m${at}: ${through === undefined ? '' : through === 'own' ? '(run) => ' : '() => '}${print(of)}`
+function printMember({ of, isFunction }: Member, at: number): string {
+  return `m${at}: ${isFunction ? '(run) => ' : ''}${print(of)}`
 }
