@@ -28,7 +28,7 @@ testSeeds('random workflows see what they would see in plain JavaScript', PROGRA
 })
 
 test('each rule of the model matters to a tenth of the random workflows', { tags: 'long' }, async () => {
-  const counts = { passedOver: 0, givenAgain: 0, putBack: 0, misjudged: 0 }
+  const counts = { passedOver: 0, givenAgain: 0, putBack: 0, misjudged: 0, swallowed: 0 }
   for (let seed = 1; seed <= PROGRAMS; seed++) {
     const model = new Model()
     await model.execute(generate(seed, 'today'))

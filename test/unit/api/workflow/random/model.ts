@@ -17,6 +17,8 @@ type Occurrence =
   | 'putBack'
   /** A `Promise.all` was asked again, and Troupe cannot see rightly whether it had lost. The model errs with Troupe. */
   | 'misjudged'
+  /** A signal has gone to a `Promise.all` that has rejected where Troupe cannot see it. Here too the model errs. */
+  | 'swallowed'
 
 interface Signal {
   readonly name: string
@@ -42,7 +44,9 @@ interface Group {
   isDecided: boolean
   /** The turn in which the group was decided. */
   lastTurn?: number
+  /** Whether a `Promise.all` has rejected in truth, and as far as Troupe can see. */
   hasRejected: boolean
+  seemsRejected: boolean
   /** Whether the group has lost a race in truth, and as far as Troupe can see. */
   hasLost: boolean
   seemsLost: boolean
@@ -57,8 +61,9 @@ class Call {
   name?: string
   /** Resolves when the step has ended, with its `undo` if that is due. */
   step?: Promise<StepOptions['undo']>
+  isRace = false
   mayUndo = false
-  isOpen = true
+  state: 'open' | 'fulfilled' | 'rejected' = 'open'
   hasListener = false
   #resolve: (value: unknown) => void = ignore
   #reject: (error: unknown) => void = ignore
@@ -74,13 +79,13 @@ class Call {
 
   /** Rule 1: a wait takes no signal if all its uses are combinators that are decided or replaced. */
   get takesSignal(): boolean {
-    return this.isOpen && (this.hasListener || this.groups.length === 0 || this.groups.some(isWaiting))
+    return this.hasListener || this.groups.length === 0 || this.groups.some(isWaiting)
   }
 
   /** Settles an open call. An error rejects it. */
   end(value: unknown): void {
-    if (!this.isOpen) return
-    this.isOpen = false
+    if (this.state !== 'open') return
+    this.state = value instanceof Error ? 'rejected' : 'fulfilled'
     if (value instanceof Error) this.#reject(value)
     else this.#resolve(value)
   }
@@ -135,12 +140,19 @@ export class Model implements Host {
   }
 
   combine(method: Combinator, members: readonly Promise<unknown>[]): Promise<unknown> {
-    const group = this.#group(method, members, (winner) => {
+    // Troupe can tell when a race is decided, but follows a `Promise.all` only through its visible members.
+    const followed = method === 'all' ? members.filter((member) => this.#isVisible(member)) : members
+    const group = this.#group(method, followed, (winner) => {
       if (isRace(group)) this.#markLosers(group, winner)
     })
     if (isRace(group)) this.#watchAsTroupe(group)
     if (method === 'all') this.#replaceLosers(group)
     group.promise = combine(method, members)
+    if (method === 'all')
+      for (const member of members)
+        member.catch(() => {
+          group.hasRejected = true
+        })
     return group.promise
   }
 
@@ -165,10 +177,13 @@ export class Model implements Host {
   /** Gives the oldest signal that finds a wait to its oldest wait. */
   #giveSignal(): boolean {
     for (const signal of this.#signals.filter(({ taker }) => taker === undefined)) {
-      const waits = [...this.#calls.values()].filter((call) => call.name === signal.name && call.isOpen)
+      const waits = [...this.#calls.values()].filter((call) => call.name === signal.name && call.state === 'open')
       signal.taker = waits.find((wait) => wait.takesSignal)
       if (signal.taker !== waits[0]) this.occurred.add('passedOver')
       if (signal.taker === undefined) continue
+      const { hasListener, groups } = signal.taker
+      const waiting = groups.filter(isWaiting)
+      if (!hasListener && waiting.length > 0 && waiting.every((all) => all.hasRejected)) this.occurred.add('swallowed')
       signal.taker.end(signal.value)
       return true
     }
@@ -221,7 +236,7 @@ export class Model implements Host {
 
   /** Follows the members until one of them decides the group. */
   #group(method: Group['method'], members: Group['members'], decided: (by: Promise<unknown>) => void): Group {
-    const flags = { isDecided: false, hasRejected: false, hasLost: false, seemsLost: false, isReplaced: false }
+    const flags = { isDecided: false, hasRejected: false, seemsRejected: false, hasLost: false, seemsLost: false, isReplaced: false }
     const group: Group = { method, members, turn: this.#turn, seen: new Set(), ...flags }
     this.#groups.push(group)
     let left = members.length
@@ -234,7 +249,7 @@ export class Model implements Host {
         if (--left > 0 && goesOn) return
         group.isDecided = true
         group.lastTurn = this.#turn
-        group.hasRejected = isError
+        group.seemsRejected = isError
         decided(member)
       }
       member.then(
@@ -260,13 +275,22 @@ export class Model implements Host {
     const decide = (): void => {
       for (const rival of rivals) if (!rival.isDecided) rival.seemsLost = true
     }
-    for (const member of race.members)
-      if (this.#isVisible(member)) member.then(decide, race.method === 'race' ? decide : ignore)
+    for (const member of race.members.filter((each) => this.#isVisible(each))) {
+      const state = this.#calls.get(member)?.state
+      if (state === 'fulfilled' || (state === 'rejected' && race.method === 'race')) decide()
+      else member.then(decide, race.method === 'race' ? decide : ignore)
+    }
   }
 
-  /** JavaScript shows Troupe only those members that are calls of `run`, or chains of them. */
+  /** JavaScript shows Troupe only those members that are calls of `run`, or chains of them. `run.race` is hidden too. */
   #isVisible(member: Promise<unknown>): boolean {
-    return this.#calls.has(this.#rootOf(member))
+    return this.#calls.get(this.#rootOf(member))?.isRace === false
+  }
+
+  /** The scope of the first visible member. */
+  #scopeOf({ members }: Group): Scope | undefined {
+    const first = members.find((member) => this.#isVisible(member))
+    return first && this.#calls.get(this.#rootOf(first))?.scope
   }
 
   /** The race that Troupe takes for the one that a `Promise.all` is in. */
@@ -274,7 +298,7 @@ export class Model implements Host {
     return this.#groups
       .slice(this.#groups.indexOf(all))
       .filter((group) => isRace(group) && group.turn === all.turn)
-      .find(({ members }) => members.some((member) => this.#isVisible(member)))
+      .find((race) => this.#scopeOf(race) === this.#scopeOf(all))
   }
 
   #waitsOf(group: Group): Call[] {
@@ -294,7 +318,7 @@ export class Model implements Host {
       (group) => group !== next && group.method === 'all' && !group.isReplaced && namesOf(group) === names,
     )
     // If the code goes on when a loser completes, then it seems to have read that loser.
-    const losers = earlier.filter((all) => all.hasRejected || (all.seemsLost && !this.#busyTurns.has(all.lastTurn)))
+    const losers = earlier.filter((all) => all.seemsRejected || (all.seemsLost && !this.#busyTurns.has(all.lastTurn)))
     if (earlier.some((all) => (all.hasRejected || all.hasLost) !== losers.includes(all))) this.occurred.add('misjudged')
     for (const loser of losers) loser.isReplaced = true
     for (const wait of losers.flatMap((loser) => this.#waitsOf(loser))) {
@@ -304,6 +328,7 @@ export class Model implements Host {
   }
 
   #race(race: Call, members: Record<string, Racer>): void {
+    race.isRace = true
     const entries = Object.entries(members).map(([name, member]) => {
       if (typeof member !== 'function') return { name, promise: member }
       const scope = { parent: race.scope, isCancelled: false }
