@@ -26,6 +26,8 @@ interface Place {
   readonly variables: readonly number[]
   /** Whether the code is in a function of `run.race`. */
   readonly isRacing: boolean
+  /** Whether a combinator in that function may get the code's promise. */
+  readonly isCombined?: boolean
 }
 
 export function generate(seed: number, dialect: Dialect): Program {
@@ -70,7 +72,10 @@ class Generator {
   #addLifetime(program: Program, moment: () => number): void {
     const { happenings } = program
     const first = moment() + MOVE_SLOT
-    for (const at of [first, first + this.#between(3, 5) * PERIOD])
+    const second = first + this.#between(3, 5) * PERIOD
+    // Without a write, the version between the moves would leave no sign in the data that it has had the run.
+    happenings.push({ kind: 'signal', at: second - MOVE_SLOT + 45, name: 'other', value: 'other' })
+    for (const at of [first, second])
       happenings.push({ kind: 'move', at, downtime: pick(this.#random, [0, 0, 0, PERIOD, 2 * PERIOD]) })
     if (this.#chance(0.2))
       happenings.push({ kind: 'cancel', at: first + this.#between(0, 4) * PERIOD - MOVE_SLOT + 40 })
@@ -97,11 +102,11 @@ class Generator {
     return this.#choose<Statement[]>(
       [8, () => [this.#await(this.#expression(place))]],
       [3, () => [{ kind: 'const', id: ++this.#ids, of: this.#signal() }]],
-      [2, () => [{ kind: 'const', id: ++this.#ids, of: this.#expression(place) }]],
-      [1, () => [{ kind: 'const', id: ++this.#ids, of: this.#chain(place) }]],
+      [2, () => [{ kind: 'const', id: ++this.#ids, of: this.#expression(combined(place)) }]],
+      [1, () => [{ kind: 'const', id: ++this.#ids, of: this.#chain(combined(place)) }]],
       [mayLoop ? 2 : 0, () => [this.#loop(place, (inner) => this.#block(inner, 1, 2))]],
       [mayLoop ? 2 : 0, () => [this.#loop(place, (inner) => this.#approval(inner))]],
-      [mayLoop && this.#dialect === 'today' ? 1 : 0, () => this.#racedAgain(place)],
+      [mayLoop && this.#mayRace(place) ? 1 : 0, () => this.#racedAgain(place)],
     )
   }
 
@@ -117,7 +122,7 @@ class Generator {
   /** A round that asks several approvers, and gives up after a while. */
   #approval(place: Place): Statement[] {
     const all = this.#approvals(place)
-    const limit = this.#chance(0.7) ? this.#sleep() : this.#expression(deeper(place))
+    const limit = this.#chance(0.7) ? this.#sleep() : this.#expression(combined(deeper(place)))
     const members = this.#chance(0.8) ? [all, limit] : [limit, all]
     const method = pick(this.#random, ['race', 'race', 'any'] as const)
     const asked: Expression = this.#chance(0.7) ? { kind: 'combine', method, members } : all
@@ -129,7 +134,7 @@ class Generator {
   #approvals(place: Place): Expression {
     const members = this.#approvers.map((name) => this.#signal(name))
     if (this.#chance(0.2)) members.reverse()
-    if (this.#chance(0.15)) members.push(this.#expression(deeper(place)))
+    if (this.#chance(0.15)) members.push(this.#expression(combined(deeper(place))))
     return { kind: 'combine', method: 'all', members }
   }
 
@@ -156,12 +161,17 @@ class Generator {
       [6, () => this.#call(place)],
       [place.variables.length > 0 ? 4 : 0, () => ({ kind: 'variable', id: pick(this.#random, place.variables) })],
       [2 * nests, () => this.#chain(place)],
-      [6 * nests, () => this.#combination(inner)],
+      [6 * nests, () => this.#combination(combined(inner))],
       [nests, () => this.#approvals(place)],
       [2 * nests, () => this.#helper(inner)],
-      [this.#dialect === 'today' ? 4 * nests : 0, () => this.#race(inner)],
+      [this.#mayRace(place) ? 4 * nests : 0, () => this.#race(inner)],
       [this.#dialect === '0.4.0' ? nests : 0, () => this.#scope(inner)],
     )
+  }
+
+  /** In a cancelled function, the manual does not say whether an inner `run.race` or another call rejects first. */
+  #mayRace(place: Place): boolean {
+    return this.#dialect === 'today' && !place.isCombined
   }
 
   #combination(place: Place): Expression {
@@ -286,6 +296,10 @@ class Generator {
       choices.flatMap(([weight, make]) => Array.from({ length: weight }, () => make)),
     )()
   }
+}
+
+function combined(place: Place): Place {
+  return { ...place, isCombined: place.isRacing }
 }
 
 function deeper(place: Place): Place {
