@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { defineUpdate, defineWorkflow, type Troupe, type WorkflowRun } from '../../../../../src/entry/index.ts'
+import { defineUpdate, defineWorkflow, type RunState, type Troupe, type WorkflowRun } from '../../../../../src/entry/index.ts'
 import type { MemoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { type EntityWorld, openWorld, replacing } from '../../entity/world.ts'
 import { combine, type Host, Interpreter, ignore, notBefore, type Run, show, type Trace } from './interpret.ts'
@@ -26,8 +26,8 @@ const END = 3 * HORIZON
 export class Execution {
   /** What the code has seen each time that Troupe has called it. */
   readonly traces: Trace[] = []
-  /** Whether the run was unfinished at each move. */
-  readonly unfinished: boolean[] = []
+  /** The state of the run each time that the next build was opened. */
+  readonly states: (RunState | undefined)[] = []
   /** Rejections without a handler, other than those of calls that the code has left in a variable. */
   readonly unhandled: unknown[] = []
   readonly #kept = new WeakSet<Promise<unknown>>()
@@ -72,7 +72,7 @@ export class Execution {
       else if (happening.kind === 'update') void (update && run.update(update).catch(ignore))
       else {
         const state = (await world.until(run.status()))?.state
-        if (!happening.downtime) this.unfinished.push(state === 'running' || state === 'waiting')
+        if (!happening.downtime) this.states.push(state)
         await world.until(troupe.close())
         ;({ troupe, runs, update } = this.#open(!happening.downtime))
       }

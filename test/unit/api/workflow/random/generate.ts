@@ -8,6 +8,7 @@ import {
   type Member,
   MOVE_SLOT,
   NAMES,
+  NUDGE,
   PERIOD,
   type Program,
   type Statement,
@@ -73,8 +74,7 @@ class Generator {
     const { happenings } = program
     const first = moment() + MOVE_SLOT
     const second = first + this.#between(3, 5) * PERIOD
-    // Without a write, the version between the moves would leave no sign in the data that it has had the run.
-    happenings.push({ kind: 'signal', at: second - MOVE_SLOT + 45, name: 'other', value: 'other' })
+    happenings.push({ kind: 'signal', at: second - MOVE_SLOT + 45, name: NUDGE, value: NUDGE })
     for (const at of [first, second])
       happenings.push({ kind: 'move', at, downtime: pick(this.#random, [0, 0, 0, PERIOD, 2 * PERIOD]) })
     if (this.#chance(0.2))

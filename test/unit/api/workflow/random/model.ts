@@ -236,7 +236,14 @@ export class Model implements Host {
 
   /** Follows the members until one of them decides the group. */
   #group(method: Group['method'], members: Group['members'], decided: (by: Promise<unknown>) => void): Group {
-    const flags = { isDecided: false, hasRejected: false, seemsRejected: false, hasLost: false, seemsLost: false, isReplaced: false }
+    const flags = {
+      isDecided: false,
+      hasRejected: false,
+      seemsRejected: false,
+      hasLost: false,
+      seemsLost: false,
+      isReplaced: false,
+    }
     const group: Group = { method, members, turn: this.#turn, seen: new Set(), ...flags }
     this.#groups.push(group)
     let left = members.length
@@ -266,7 +273,8 @@ export class Model implements Host {
 
   #markLosers(race: Group, winner: Promise<unknown>): void {
     const losers = race.members.filter((member) => member !== winner).map((member) => this.#rootOf(member))
-    for (const group of this.#groups) if (group.promise !== undefined && losers.includes(group.promise)) group.hasLost = true
+    for (const group of this.#groups)
+      if (group.promise !== undefined && losers.includes(group.promise)) group.hasLost = true
   }
 
   /** A `Promise.all` seems to lose if it is incomplete when a visible member would decide the next race. */

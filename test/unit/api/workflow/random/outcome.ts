@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Trace } from './interpret.ts'
-import { type Program, printProgram } from './program.ts'
+import { NUDGE, type Program, printProgram } from './program.ts'
 
 /** Everything that a run has seen and done, as lines of text. */
 export type Outcome = readonly string[]
@@ -45,8 +45,10 @@ async function shrink(program: Program, differs: (program: Program) => Promise<b
 }
 
 function smallerPrograms(program: Program): Program[] {
+  const hasNudge = printProgram(program).includes(NUDGE)
   return (smaller(program) as Program[]).filter((candidate) => {
     const text = printProgram(candidate)
+    if (text.includes(NUDGE) !== hasNudge) return false
     const isDeclared = (variable: string): boolean => text.includes(`const ${variable} =`)
     return !/\(\[\]\)|\(\{ +\}\)/.test(text) && (text.match(/\bv\d+/g) ?? []).every(isDeclared)
   })

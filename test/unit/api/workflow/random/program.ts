@@ -7,6 +7,11 @@
 
 export const PERIOD = 1000
 export const NAMES = ['a', 'b', 'c'] as const
+/**
+ * No code waits for this signal. It makes the version between two upgrades write, because otherwise the data would not
+ * show that this version has had the run.
+ */
+export const NUDGE = 'nudge'
 /** The first millisecond of a period that belongs to steps. Signals have the earlier ones. */
 export const FIRST_SLOT = 50
 /** The millisecond of a period at which a program ends. Steps have the earlier ones. */
