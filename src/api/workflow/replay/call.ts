@@ -101,7 +101,10 @@ export class Call {
     return (promise as { [CALL]?: Call } | undefined)?.[CALL]
   }
 
-  constructor({ kind, count, name, scope }: Pick<Call, 'kind' | 'count' | 'name' | 'scope'>, rules: { promiseOf(call: Call, executor: Executor): Promise<unknown> }) {
+  constructor(
+    { kind, count, name, scope }: Pick<Call, 'kind' | 'count' | 'name' | 'scope'>,
+    rules: { promiseOf(call: Call, executor: Executor): Promise<unknown> },
+  ) {
     this.scope = scope
     this.key = callKey(kind, count, name)
     this.kind = kind

@@ -3,7 +3,13 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { defineUpdate, defineWorkflow, type RunState, type Troupe, type WorkflowRun } from '../../../../../src/entry/index.ts'
+import {
+  defineUpdate,
+  defineWorkflow,
+  type RunState,
+  type Troupe,
+  type WorkflowRun,
+} from '../../../../../src/entry/index.ts'
 import type { MemoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { type EntityWorld, openWorld, replacing } from '../../entity/world.ts'
 import { combine, type Host, Interpreter, ignore, notBefore, type Run, show, type Trace } from './interpret.ts'
