@@ -1,4 +1,4 @@
-/** Programs and scripts that were written for version 0.3.0, or an earlier one, find every name that they may use. */
+/** Programs and scripts that were written for version 0.4.0, or an earlier one, find every name that they may use. */
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,10 +13,10 @@ interface Names {
   readonly commands: readonly string[]
 }
 
-const released: Names = JSON.parse(readFileSync(join(root, 'test/fixture/1fb6402/names.json'), 'utf8'))
+const released: Names = JSON.parse(readFileSync(join(root, 'test/fixture/dd6cb98/names.json'), 'utf8'))
 
 test.each(Object.entries(released.exports))(
-  '%s exports every name of version 0.3.0',
+  '%s exports every name of version 0.4.0',
   { tags: 'long' },
   async (entry, names) => {
     const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -25,11 +25,11 @@ test.each(Object.entries(released.exports))(
   },
 )
 
-test('a Troupe has every member of version 0.3.0', async () => {
+test('a Troupe has every member of version 0.4.0', async () => {
   await using troupe = await open({ driver: memoryDriver() })
   expect(released.members.filter((name) => !(name in troupe))).toEqual([])
 })
 
-test('the command line has every command of version 0.3.0', () => {
+test('the command line has every command of version 0.4.0', () => {
   expect(COMMANDS.map(({ name }) => name)).toEqual(expect.arrayContaining([...released.commands]))
 })

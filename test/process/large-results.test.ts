@@ -29,7 +29,7 @@ test(
     await first.says(`turn ${killedAt} begins`, LONG_TIMEOUT.timeout)
     const before = Number(/(\d+) MB\n$/.exec((await first.end()).stdout)?.[1])
     const { code, stdout, stderr } = await start().ended
-    expect(code, stderr).toBe(0)
+    expect({ code, stderr }).toMatchObject({ code: 0 })
     const { bytes, executed, megabytes } = JSON.parse(stdout.trim().split('\n').at(-1) ?? '')
     console.log(`${TURNS} turns with ${bytes} bytes: ${before} MB before the kill, ${megabytes} MB after it`)
     expect(bytes).toBe(1000 * TURNS * (TURNS + 1))

@@ -1,4 +1,4 @@
-/** The kinds of data that versions 0.2.0 and 0.3.0 have added, as the archives in test/fixture have them. */
+/** The kinds of data that versions 0.2.0 to 0.4.0 have added, as the archives in test/fixture have them. */
 
 import { expect } from 'vitest'
 import { gather } from '../../src/call/gather.ts'
@@ -6,7 +6,9 @@ import {
   crdt,
   defineEntity,
   defineMap,
+  defineQuery,
   defineQueue,
+  defineUpdate,
   defineWorkflow,
   type MapDefinition,
   type Troupe,
@@ -50,8 +52,40 @@ const order = defineWorkflow(
   kept,
 )
 
+const add = defineUpdate<number, number>('add')
+const total = defineQuery<void, number>('total')
+const helper = defineWorkflow('helper', (run) => run.signal('word'), kept)
+const shopping = defineWorkflow(
+  'basket',
+  async (run) => {
+    const note = (step: string): void => void executed.push(`${run.id} ${step}`)
+    let sum = 0
+    run.handle(add, async (n) => {
+      const price = await run.step('price', () => n * 10)
+      sum += price
+      return sum
+    })
+    run.handle(total, () => sum)
+    await run.step('greet', () => note('greet'))
+    const early = await Promise.race([run.signal('closed'), run.sleep(50).then(() => 'slept')])
+    const child = run.spawn(helper)
+    const hold = run.scope(async (run) => {
+      await run.step('hold', () => note('hold'), { undo: () => note('undo') })
+      run.progress('waiting')
+      return run.signal('never')
+    })
+    const held = hold.catch(({ code }) => code)
+    const word = await run.signal('closed')
+    hold.cancel()
+    await child.signal('word', word)
+    await run.step('part', ({ write }) => void write('bye'))
+    return [early, sum, await held, await child]
+  },
+  kept,
+)
+
 /** The options with which a program runs the entities and workflows of the archives. */
-export const CODE = { entities: [basket, account], workflows: [order, double] } as const
+export const CODE = { entities: [basket, account], workflows: [order, double, helper, shopping] } as const
 
 async function valuesOf(troupe: Troupe, map: MapDefinition<unknown>): Promise<unknown[]> {
   return (await gather(troupe.map(map).scan())).map(({ value }) => value)
@@ -111,4 +145,20 @@ export async function expectDataOfThird(troupe: Troupe): Promise<void> {
   await orders.run('order-3').signal('confirmed', 'no')
   await expect(orders.run('order-3').result()).rejects.toThrow('refused')
   expect(executed).toEqual(['order-2 ship', 'order-3 undo'])
+}
+
+/** Checks the values as JSON, and the updates, queries, scopes, streams and labels that came with 0.4.0. */
+export async function expectDataOfFourth(troupe: Troupe): Promise<void> {
+  expect(await valuesOf(troupe, defineMap('links', { values: 'json' }))).toEqual([{ to: 'https://example.com/' }])
+  executed.length = 0
+  const [finished, waiting] = [troupe.workflow(shopping).run('basket-1'), troupe.workflow(shopping).run('basket-2')]
+  expect(await finished.result()).toEqual(['slept', 30, 'CANCELLED', 'done'])
+  expect([await finished.query(total), await waiting.query(total)]).toEqual([30, 30])
+  expect([await waiting.update(add, 1, { deduplicate: 'add-1' }), await waiting.update(add, 3)]).toEqual([10, 60])
+  await waiting.signal('closed', 'late')
+  expect(await waiting.result()).toEqual(['slept', 60, 'CANCELLED', 'late'])
+  expect(executed).toEqual(['basket-2 undo'])
+  for (const run of [finished, waiting])
+    expect((await gather(run.stream())).map(({ value }) => value)).toEqual(['good', 'day', 'bye'])
+  expect(await gather(troupe.workflows.list({ labels: { customer: 'ann' } }))).toHaveLength(2)
 }

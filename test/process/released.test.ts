@@ -14,7 +14,13 @@ import { gather } from '../../src/call/gather.ts'
 import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/entry/index.ts'
 import { troupe as command, freePorts, root } from './os-process.ts'
 import { Postgres } from './postgres.ts'
-import { CODE, expectDataOfSecond, expectDataOfThird, expectEntitiesAndFlow } from './released-data.ts'
+import {
+  CODE,
+  expectDataOfFourth,
+  expectDataOfSecond,
+  expectDataOfThird,
+  expectEntitiesAndFlow,
+} from './released-data.ts'
 
 interface Release {
   readonly version: keyof typeof COMMITS
@@ -35,7 +41,12 @@ const THIRD: Release = {
   writtenAt: '2026-12-31T20:00Z',
   later: [expectDataOfSecond, expectDataOfThird],
 }
-const RELEASES = [FIRST, SECOND, THIRD].map((release) => [release.version, release] as const)
+const FOURTH: Release = {
+  version: '0.4.0',
+  writtenAt: '2027-01-02T18:10Z',
+  later: [...THIRD.later, expectDataOfFourth],
+}
+const RELEASES = [FIRST, SECOND, THIRD, FOURTH].map((release) => [release.version, release] as const)
 
 let directory: string
 const opened: Troupe[] = []
@@ -155,14 +166,14 @@ test.each(RELEASES)(
   },
 )
 
-test('a backup of version 0.3.0 is restored with all its data', async () => {
-  unpack(THIRD, 'backup.br')
+test.each(RELEASES.slice(2))('a backup of version %s is restored with all its data', async (_, release) => {
+  unpack(release, 'backup.br')
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`
   opened.push(await open({ engine: 'inline', listen }))
   const restored = await command(['restore', join(directory, 'three.backup')], { TROUPE_CONNECT: listen })
   expect(restored.stderr).not.toContain('troupe:')
   await using troupe = await open({ connect: [listen], ...CODE })
-  expect(await expectAll(troupe, THIRD)).toBe(450)
+  expect(await expectAll(troupe, release)).toBe(450)
 })
 
 test.skipIf(Postgres.programs() === undefined)(

@@ -76,7 +76,7 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
     const source = this.#source
     if (source !== undefined && this.#state === 'announced' && isResolving(onValue) && isResolving(onError)) {
       this.listeners--
-      const name = (): string => callerName(Awaitable.prototype.then)
+      const name = (): string => callerName(Reflect.get(Awaitable.prototype, 'then'))
       return this.#derive(...source.watcher.joined(this, onValue, onError, name)) as never
     }
     this.#listen()

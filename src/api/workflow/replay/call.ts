@@ -114,7 +114,7 @@ export class Call {
       this.#resolve = resolve
       this.#reject = reject
     })
-    Object.assign(this.promise, { [CALL]: this })
+    void Object.assign(this.promise, { [CALL]: this })
   }
 
   get isWait(): boolean {

@@ -75,8 +75,10 @@ export class Losers implements Rules, Watcher {
     const recorded = takers?.find((call) => call?.name === signal.name)
     const open = openOf(oldest)
     const isRaced = open?.every(isRace) === true
-    if (isRaced && (recorded === undefined ? !open.some((race) => wins(race, value)) : recorded !== oldest))
-      return void calls.setAside(oldest)
+    if (isRaced && (recorded === undefined ? !open.some((race) => wins(race, value)) : recorded !== oldest)) {
+      calls.setAside(oldest)
+      return undefined
+    }
     if (waiting.length > 1 && oldest.promise.isOutrun)
       this.#ports.warn(
         `signal '${signal.name}' has gone to an older wait, whose \`then\` has lost a race: use \`run.race\``,

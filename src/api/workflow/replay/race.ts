@@ -51,7 +51,9 @@ export function race(
   })
   const decided = async (result: unknown): Promise<unknown> => {
     const winner = required(result === functions ? first : members.find(({ call }) => call?.outcome), 'the winner')
-    await Promise.allSettled(members.map((member) => member.outcome !== winner.outcome && drop(member, ports)))
+    await Promise.allSettled(
+      members.flatMap((member) => (member.outcome !== winner.outcome && drop(member, ports)) || []),
+    )
     return ports.refusal('race', parent) ?? { name: winner.name, value: await winner.outcome }
   }
   const racing = members.flatMap(({ call }) => call?.promise ?? [])

@@ -319,7 +319,8 @@ export class StepAttempt {
     return this.#late
   }
 
-  async #failureOf(error: unknown, { value: _, ...base }: Done): Promise<NewRecord<'retry' | 'failed'>> {
+  async #failureOf(error: unknown, { call, attempt, began = 0 }: Done): Promise<NewRecord<'retry' | 'failed'>> {
+    const base = { call, attempt, began }
     const { parts, values } = this.#ports
     const isLast = this.#isFinal || this.number >= this.#work.maxAttempts
     const pause = isLast ? 'reject' : await decide(this.#work.retry, error, this.number, parts)

@@ -194,7 +194,7 @@ test.each<[string, RegExp, (run: WorkflowRun) => unknown]>([
   [
     'INVALID_ARGUMENT',
     /member 'a' of `run.race` must be one call/,
-    (run) => run.race({ a: Promise.all([run.sleep(1)]) }),
+    (run) => run.race({ a: Promise.all([run.sleep(1), run.sleep(2)]) }),
   ],
   ['INVALID_ARGUMENT', /member 'a' of `run.race`/, (run) => run.race({ a: run.sleep(1).then(() => 1) })],
   ['INVALID_ARGUMENT', /member 'a' of `run.race`/, (run) => run.race({ a: null as never })],

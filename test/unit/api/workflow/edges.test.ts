@@ -42,7 +42,7 @@ describe('a step that a cancellation has abandoned', () => {
     const work = (context: StepContext) => add(context, -1).then(stage.effect('booked', 30_000))
     const troupe = await abandon(work, async (result, context) => {
       await add(context, 1)
-      stage.done.push(`undo ${result} ${context.attempt}`)
+      stage.done.push(`undo ${String(result)} ${context.attempt}`)
       if (context.attempt === 1) throw new Error('once more')
     })
     expect(stage.done).toEqual(['booked', 'undo booked 1', 'undo booked 2'])
@@ -92,7 +92,7 @@ test.each([
   const flow = (name: string, timeout: number) =>
     defineWorkflow(
       name,
-      (run, round) => run.step(...stage.undoable(`${name} ${round}`)).then(() => run.continueAsNew(2)),
+      (run, round) => run.step(...stage.undoable(`${name} ${String(round)}`)).then(() => run.continueAsNew(2)),
       { input, timeout },
     )
   const runs = [await stage.run(flow('cancelled', 1e6), 1), await stage.run(flow('late', 50), 1)]

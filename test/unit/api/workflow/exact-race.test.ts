@@ -4,6 +4,7 @@ import { beforeEach, expect, expectTypeOf, test } from 'vitest'
 import { defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { aborted, DAY, failing, never, Stage, statesOf } from './stage.ts'
 
+const allOf = (...members: Promise<unknown>[]) => Promise.all(members)
 let stage: Stage
 beforeEach(() => {
   stage = new Stage()
@@ -97,7 +98,7 @@ test.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
 ])('a race rejects with the error of a %s that fails first, and cancels the others', async (_, member) => {
   const flow = defineWorkflow('w', async (run) => {
     const lost = (run: WorkflowRun<Record<string, unknown>, never>) =>
-      run.signal('go').finally(() => run.step('tidy', stage.effect('tidy'), { uncancellable: true }))
+      run.signal('go').catch(() => run.step('tidy', stage.effect('tidy'), { uncancellable: true }))
     return run.race({ lost, bad: member(run) }).catch(({ message }) => message)
   })
   expect([await stage.result(await stage.run(flow)), stage.done]).toEqual(['no', ['tidy']])
@@ -130,9 +131,9 @@ test('a wait that has lost to a function neither wakes the run nor adds to its h
 
 test('a race does not make a `Promise.all` beside it lose', async () => {
   const flow = defineWorkflow('w', async (run) => {
-    const first = Promise.all([run.signal('go')])
+    const first = allOf(run.signal('go'))
     await run.race({ late: run.sleep(10) })
-    return Promise.all([first, Promise.all([run.signal('go')])])
+    return Promise.all([first, allOf(run.signal('go'))])
   })
   const run = await stage.run(flow)
   await stage.world.pass(50)

@@ -84,7 +84,8 @@ test.each([
       const both = Promise.all(['legal', 'finance'].map((name) => run.signal(name, { timeout: 100 })))
       if (await both.catch(() => run.step('remind', () => false))) return run.signal('end').then(() => 'signed')
     }
-    return run.step('escalate', () => 'escalated').finally(() => run.signal('end'))
+    await run.step('escalate', () => {})
+    return run.signal('end').then(() => 'escalated')
   })
   writeAs(version)
   const run = await stage.start(stage.open(), contract)

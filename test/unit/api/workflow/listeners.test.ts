@@ -4,6 +4,7 @@ import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { Stage } from './stage.ts'
 
+const allOf = (...members: Promise<unknown>[]) => Promise.all(members)
 let stage: Stage
 beforeEach(() => {
   stage = new Stage()
@@ -79,8 +80,8 @@ test.each(['race', 'any'] as const)(
       for (let round = 0; ; round++) if (await Promise[name as 'race']([run.signal('go'), pause()])) return round
     })
     // Applications change these settings, which must not change a replay.
-    const { stackTraceLimit, prepareStackTrace } = Error
-    onTestFinished(() => void Object.assign(Error, { stackTraceLimit, prepareStackTrace }))
+    const settings = ['stackTraceLimit', 'prepareStackTrace'].map((name) => [name, Reflect.get(Error, name)])
+    onTestFinished(() => void Object.assign(Error, Object.fromEntries(settings)))
     Object.assign(Error, { stackTraceLimit: 0, prepareStackTrace: () => 'hidden' })
     const run = await stage.run(flow)
     await stage.world.pass(250)
@@ -129,8 +130,7 @@ test('a `Promise.all` that the code has awaited after its race gives no signal t
 
 test('a `Promise.all` with one signal is replaced too', async () => {
   const flow = defineWorkflow('w', async (run) => {
-    for (let round = 0; ; round++)
-      if (await Promise.race([Promise.all([run.signal('go')]), run.sleep(100)])) return round
+    for (let round = 0; ; round++) if (await Promise.race([allOf(run.signal('go')), run.sleep(100)])) return round
   })
   const run = await stage.run(flow)
   await stage.world.pass(250)
@@ -170,9 +170,9 @@ test('a cancellation that reaches the end of a chain is no unhandled rejection',
 
 test('the `timeout` of a `Promise.all` that was replaced still reaches its listener', async () => {
   const flow = defineWorkflow('w', async (run) => {
-    const [began, first] = [run.now(), Promise.all([run.signal('go', { timeout: 1000 })])]
+    const [began, first] = [run.now(), allOf(run.signal('go', { timeout: 1000 }))]
     await Promise.race([first, run.sleep(100)])
-    const value = await Promise.all([run.signal('go')])
+    const value = await allOf(run.signal('go'))
     return [value, await first.catch(() => run.now() - began)]
   })
   const run = await stage.run(flow)

@@ -1,6 +1,5 @@
 /** Executes a program with builds of Troupe, on the memory driver and in virtual time. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import {
@@ -59,7 +58,7 @@ export class Execution {
     try {
       return await this.#execute()
     } finally {
-      await nextTurn()
+      await new Promise((resolve) => setImmediate(resolve))
       process.off('unhandledRejection', note)
     }
   }
