@@ -19,7 +19,7 @@ import type { End } from '../history/changes.ts'
 import { changeFor, notFound } from '../history/commands.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import { type Command, NO_COMMAND, type Start } from '../history/mail.ts'
-import { type Change, RunLog, type Writer } from '../history/run-log.ts'
+import { type Change, RunLog } from '../history/run-log.ts'
 import { endOf, type RunStore } from '../history/store.ts'
 import type { Asked } from '../owner/questions.ts'
 import { AWAIT_END, COMMAND } from '../owner/shard-runs.ts'
@@ -192,18 +192,10 @@ export class Commander {
 
   /** Commits a change without the owner. The change must send the message that lets the owner read the run again. */
   change<Result>(id: string, change: Change<Result>, options: CallOptions, skipsDamage = false): Promise<Result> {
-    const { clock, driver, closed } = this.#parts
+    const { clock, closed } = this.#parts
     const { signal, deadline } = endOfCall(this.#parts, options)
-    const writer: Writer = {
-      get isHeld() {
-        return clock.now() < deadline && signal?.aborted !== true && !closed.aborted
-      },
-      options,
-      skipsDamage,
-      commit: async (key, effects) =>
-        (await driver.transactions.commit({ map: this.store.map, key }, effects, options)).revision,
-    }
-    return new RunLog(this.store, id, writer).write(change)
+    const isHeld = (): boolean => clock.now() < deadline && signal?.aborted !== true && !closed.aborted
+    return new RunLog(this.store, id, { isHeld, options, skipsDamage }).write(change)
   }
 
   awaitEnd(id: string, options: CallOptions): Promise<End> {

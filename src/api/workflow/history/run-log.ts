@@ -6,7 +6,7 @@
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { pause } from '../../../call/pause.ts'
 import { isOutage, isTransient, retryDelay } from '../../../call/retry.ts'
-import type { CallOptions, Revision, TransactionEffect } from '../../../contract/contract.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
 import { isKeyConflict } from '../../message/settlement.ts'
 import { Draft } from './draft.ts'
 import { type Head, hasEnded } from './head.ts'
@@ -16,12 +16,12 @@ import { NOT_STORED, type RunStore, type StoredHead } from './store.ts'
 /** The right of a log to write. */
 export interface Writer {
   /** Whether the log goes on trying. */
-  readonly isHeld: boolean
+  readonly isHeld: () => boolean
   readonly options: CallOptions
   /** Whether the log leaves out the pages that are lost. Only a kill may do that. */
   readonly skipsDamage?: boolean
-  /** Resolves with the revision of the last effect. */
-  commit(id: string, effects: readonly TransactionEffect[]): Promise<Revision>
+  /** The way of the owner's commits. */
+  readonly commit?: RunStore['commit']
 }
 
 export interface Change<Result> {
@@ -82,7 +82,7 @@ export class RunLog {
   }
 
   get isHeld(): boolean {
-    return this.#writer.isHeld
+    return this.#writer.isHeld()
   }
 
   get isIdle(): boolean {
@@ -138,8 +138,10 @@ export class RunLog {
     if (draft.head.version > 0 && draft.records.length > 0 && !hasEnded(draft.head))
       draft.add({ type: 'rules', version: draft.history.rules })
     const { effects, head, bytes } = this.#store.seal(former, draft, draft.head, shards)
+    const { commit, options } = this.#writer
     try {
-      this.#stored = { head, bytes, revision: await this.#writer.commit(this.id, effects) }
+      const revision = await (commit?.(this.id, effects, options) ?? this.#store.commit(this.id, effects, options))
+      this.#stored = { head, bytes, revision }
     } catch (error) {
       if (isTroupeError(error) && error.outcome === 'unknown') for (const pending of taken) pending.doubt = error
       await this.#afterRefusal(error, draft.effects.length > 0)
@@ -182,18 +184,18 @@ export class RunLog {
   /** Reads the run again, because it may have changed. Throws if the same commit would fail again. */
   async #afterRefusal(error: unknown, hasEffects: boolean): Promise<void> {
     if (!isKeyConflict(error)) {
-      if (!isTransient(error) || !this.#writer.isHeld || (hasEffects && isTroupeError(error, 'FULL'))) throw error
+      if (!isTransient(error) || !this.#writer.isHeld() || (hasEffects && isTroupeError(error, 'FULL'))) throw error
       await pause(this.#store.parts, retryDelay(this.#store.parts, this.#failures++))
     }
     const { revision } = this.#stored
     await this.#read()
     const isOfStep = hasEffects && isKeyConflict(error) && this.#stored.revision === revision
-    if (isOfStep || (!this.#writer.isHeld && this.#stored.revision === revision)) throw error
+    if (isOfStep || (!this.#writer.isHeld() && this.#stored.revision === revision)) throw error
   }
 
   /** An outage delays all changes, until the writer gives up. */
   async #failed(error: unknown, taken: readonly Pending[]): Promise<void> {
-    if (isOutage(error) && this.#writer.isHeld) {
+    if (isOutage(error) && this.#writer.isHeld()) {
       this.#pending.unshift(...taken)
       return pause(this.#store.parts, retryDelay(this.#store.parts, this.#failures++))
     }

@@ -111,6 +111,11 @@ export class RunStore {
     })
   }
 
+  /** Commits in the shard of a run, without its owner. Resolves with the revision of the last effect. */
+  async commit(id: string, effects: readonly TransactionEffect[], options: CallOptions): Promise<Revision> {
+    return (await this.parts.driver.transactions.commit({ map: this.map, key: id }, effects, options)).revision
+  }
+
   async readHead(id: string, options: CallOptions): Promise<StoredHead> {
     const found = await this.parts.driver.maps.get(this.map, id, options)
     if (found.value === undefined) return NOT_STORED
@@ -156,7 +161,7 @@ export class RunStore {
     const pages = chunksOf(NO_BYTES, records.map(rowOf), new ByteWriter())
     const mail = { ...NO_COMMAND, fork: { nonce, pages: pages.length } }
     const sweep = this.#post.effectOf({ workflow: this.workflow, key: id, mail, delay: FORKING_MS })
-    await this.parts.driver.transactions.commit({ map: this.map, key: id }, [sweep], options)
+    await this.commit(id, [sweep], options)
     await eachPage({ nonce, pages: pages.length }, (key, number) =>
       this.parts.driver.maps.set(PAGES, key, pageOf(pages[number] ?? NO_BYTES), options),
     )

@@ -10,7 +10,7 @@ import { NO_OPTIONS } from '../../data/call.ts'
 import { endOfPrefix } from '../../data/key.ts'
 import type { Draft } from '../history/draft.ts'
 import { INDEX, indexPrefix, reindex, summaryOf } from '../history/index-entry.ts'
-import { RunLog, type Writer } from '../history/run-log.ts'
+import { RunLog } from '../history/run-log.ts'
 import type { Home } from './resident.ts'
 
 /** The longest pause before a run that could not be loaded gets another try. */
@@ -39,7 +39,7 @@ export class Recovery {
     const seen = new Set<string>()
     const { parts, writer } = this.#home
     await retry(parts, { ...LONG_PAUSES, isTransient: () => true }, undefined, async () => {
-      if (writer.isHeld) await this.#scan(seen)
+      if (writer.isHeld()) await this.#scan(seen)
     })
   }
 
@@ -52,7 +52,7 @@ export class Recovery {
       const from = indexPrefix(this.#home.definition.name, state)
       for await (const entry of this.#home.parts.driver.maps.scan(INDEX, { from, until: endOfPrefix(from) }, options)) {
         if (shards.shardOf(entry.key) !== this.#shard) continue
-        if (!this.#home.writer.isHeld) return
+        if (!this.#home.writer.isHeld()) return
         const { id } = summaryOf(entry)
         if (seen.has(id)) continue
         seen.add(id)
@@ -76,20 +76,12 @@ export class Recovery {
 
   /** After a migration, an entry may lie in another shard than its run. One commit moves the entry and wakes the run. */
   #forward(id: string, shards: Shards): Promise<void> {
-    const { store, parts, writer: owner } = this.#home
-    const writer: Writer = {
-      get isHeld() {
-        return owner.isHeld
-      },
-      options: NO_OPTIONS,
-      commit: async (key, effects) =>
-        (await parts.driver.transactions.commit({ map: store.map, key }, effects, NO_OPTIONS)).revision,
-    }
+    const { store, writer } = this.#home
     const plan = (draft: Draft): void => {
       if (draft.head?.state !== 'running' && draft.head?.state !== 'paused') return
       reindex(draft, draft.head, shards)
       draft.post(id, { type: 'wake', alarm: 0 })
     }
-    return new RunLog(store, id, writer).write({ plan, reads: 'once' })
+    return new RunLog(store, id, { isHeld: writer.isHeld, options: NO_OPTIONS }).write({ plan, reads: 'once' })
   }
 }

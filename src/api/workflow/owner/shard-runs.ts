@@ -69,9 +69,7 @@ export class ShardRuns implements Residents, Home {
     this.#parking = parking
     this.#shard = shard
     this.writer = {
-      get isHeld() {
-        return shard.isHeld && !parts.closed.aborted
-      },
+      isHeld: () => shard.isHeld && !parts.closed.aborted,
       options: NO_OPTIONS,
       commit: (id, effects) => this.#commit(id, effects),
     }
@@ -119,7 +117,7 @@ export class ShardRuns implements Residents, Home {
   }
 
   #has(id: string): boolean {
-    return this.writer.isHeld && this.#shard.has(id)
+    return this.writer.isHeld() && this.#shard.has(id)
   }
 
   /** A straggler that must stay for one step goes on with its others. */
@@ -136,7 +134,7 @@ export class ShardRuns implements Residents, Home {
   /** The newer program may start later, or fail to get the shard at first. */
   yieldToNewer(): void {
     const offer = async (): Promise<void> => {
-      for (; this.writer.isHeld; await pause(this.parts, OFFER_EVERY_MS)) this.#shard.yields()
+      for (; this.writer.isHeld(); await pause(this.parts, OFFER_EVERY_MS)) this.#shard.yields()
     }
     if (!this.#isYielding) void offer()
     this.#isYielding = true
@@ -145,7 +143,7 @@ export class ShardRuns implements Residents, Home {
   broke(log: RunLog, error: unknown): void {
     const { id } = log
     const resident = this.#residents.get(id)
-    if (resident?.log !== log || !this.writer.isHeld) return
+    if (resident?.log !== log || !this.writer.isHeld()) return
     this.observer.warn(id, 'RUN_INTERRUPTED', `a commit has failed, and the run tries again: ${messageOf(error)}`)
     this.#drop(resident, error)
     const delay = withJitter(LONG_PAUSES.longestMs, this.parts.random)

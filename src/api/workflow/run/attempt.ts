@@ -34,6 +34,8 @@ export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
 
 type Attempted = Pick<Call, 'key' | 'kind' | 'name' | 'work' | 'attempts' | 'mayHaveBegun'>
 type Done = NewRecord<'done'>
+/** The fields that each record of an attempt has. */
+type Begun = Required<Pick<Done, 'call' | 'attempt' | 'began'>>
 
 export class StepAttempt {
   readonly call: Attempted
@@ -150,8 +152,8 @@ export class StepAttempt {
   /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
   async run(): Promise<boolean> {
     const { parts, results } = this.#ports
-    const [attempt, began] = [this.number, Math.floor(parts.engineClock.wallTime())]
-    const done = (): Done => ({ type: 'done', call: this.call.key, attempt, began, value: this.#value })
+    const begun = { call: this.call.key, attempt: this.number, began: Math.floor(parts.engineClock.wallTime()) }
+    const done = (): Done => this.#done(begun)
     const earlier = this.#isRepeat ? OwnCommit.of(this.#ports, this.call.key) : undefined
     if (earlier !== undefined && (await earlier.look())) {
       this.#end()
@@ -172,7 +174,7 @@ export class StepAttempt {
     try {
       await this.#unlessLate('attempt', working)
     } catch (error) {
-      const failing = this.#failed(error, done())
+      const failing = this.#failed(error, begun)
       if (this.#goesOn) this.#abandon(failing, working)
       return await failing
     } finally {
@@ -180,6 +182,10 @@ export class StepAttempt {
     }
     if (!isCommitted) await this.#ports.record(await results.place(done()))
     return true
+  }
+
+  #done({ call, attempt, began }: Begun): Done {
+    return { type: 'done', call, attempt, began, value: this.#value }
   }
 
   #abandon(failing: Promise<unknown>, working: Promise<unknown>): void {
@@ -198,13 +204,13 @@ export class StepAttempt {
   }
 
   /** Records a failure, unless a transaction of the application has committed the step. Resolves as `run` does. */
-  async #failed(error: unknown, base: Done): Promise<boolean> {
+  async #failed(error: unknown, base: Begun): Promise<boolean> {
     const title = callTitle(this.call.key)
     const own = OwnCommit.of(this.#ports, this.call.key)
     await this.#output?.flush()
     if (this.#way === 'own' && own !== undefined && (await own.look())) {
       if (!this.#hasReturned) this.#ports.warn(`${title} has committed, so its error is ignored: ${messageOf(error)}`)
-      return own.record(base).then(() => true)
+      return own.record(this.#done(base)).then(() => true)
     }
     this.failure = { error }
     if (this.#ports.isLeaving() && !this.#isFinal) return false
@@ -319,8 +325,7 @@ export class StepAttempt {
     return this.#late
   }
 
-  async #failureOf(error: unknown, { call, attempt, began = 0 }: Done): Promise<NewRecord<'retry' | 'failed'>> {
-    const base = { call, attempt, began }
+  async #failureOf(error: unknown, base: Begun): Promise<NewRecord<'retry' | 'failed'>> {
     const { parts, values } = this.#ports
     const isLast = this.#isFinal || this.number >= this.#work.maxAttempts
     const pause = isLast ? 'reject' : await decide(this.#work.retry, error, this.number, parts)

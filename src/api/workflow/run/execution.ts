@@ -127,10 +127,7 @@ export class Execution {
       log,
       change: (plan) => this.#change(plan),
       readStream: () => this.#readStream(),
-      commitAlone: async (effects) =>
-        void (await parts.driver.transactions.commit({ map: store.map, key: id }, effects, {
-          timeout: Number.POSITIVE_INFINITY,
-        })),
+      commitAlone: async (effects) => void (await store.commit(id, effects, { timeout: Number.POSITIVE_INFINITY })),
       source: `${definition.name}/${head.nonce.toString(36)}`,
       results,
       isLeaving,
