@@ -33,14 +33,34 @@ export function callersOf(running: AnyFunction): readonly string[] {
 
 /** The name of the function that has called `running`, such as `race` for `Promise.race`. No setting of `Error` counts. */
 export function callerName(running: AnyFunction): string {
-  const settings = { stackTraceLimit: 1, prepareStackTrace: undefined }
+  return /at (?:\w+\.)?(\w+) \(/.exec(plainStack(running, 1))?.[1] ?? ''
+}
+
+/**
+ * Resolves with whether a function awaits a pending promise, directly or through pending promises. V8 follows only
+ * promises with exactly one handler, so false may also mean "unknown".
+ *
+ * @param resolve as in `findCallers`. It may also be an unused function that `Promise.all` has passed to a member.
+ */
+export function isAwaited(resolve: (value: never) => unknown): Promise<boolean> {
+  return new Promise((found) => {
+    const look = (): Promise<never> => {
+      found(/ at async (?!Promise\.\w+ \(index)/.test(plainStack(look, 32)))
+      return new Promise(() => {})
+    }
+    void Promise.resolve().then(look).then(resolve)
+  })
+}
+
+function plainStack(running: AnyFunction, frames: number): string {
+  const settings = { stackTraceLimit: frames, prepareStackTrace: undefined }
   const former = Object.keys(settings).map((name) => [name, Reflect.get(Error, name)] as const)
   const holder: { stack?: string } = {}
   for (const [name, value] of Object.entries(settings)) Reflect.set(Error, name, value)
   Reflect.get(Error, 'captureStackTrace')(holder, running)
-  const name = /at (?:\w+\.)?(\w+) \(/.exec(String(holder.stack))?.[1]
-  for (const [setting, value] of former) Reflect.set(Error, setting, value)
-  return name ?? ''
+  const stack = String(holder.stack)
+  for (const [name, value] of former) Reflect.set(Error, name, value)
+  return stack
 }
 
 /** Returns a copy of an error of Troupe whose stack ends with these frames. Other errors stay as they are. */

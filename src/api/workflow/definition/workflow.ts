@@ -182,7 +182,7 @@ export type RaceMembers<Run> = Readonly<Record<string, PromiseLike<unknown> | ((
 
 /** The name and the value of the member that has won a race. */
 export type RaceWinner<Members> = {
-  [Name in keyof Members]: {
+  [Name in keyof Members]-?: {
     /** The name of the member. */
     readonly name: `${Exclude<Name, symbol>}`
     /** The result of the member. */

@@ -32,9 +32,10 @@ export function offerUpdate(host: RunHost, asked: Asked, draft: Draft, replay?: 
   if (draft.has(record) || draft.has({ ...record, type: 'answer' })) return undefined
   checkRoom(record, head, draft, store)
   if (head.state === 'queued') return head
+  if (draft.has({ type: 'cancel' })) throw tooLate(record, store.nameOf(id), head)
   if (replay?.hasBegun !== true || head.state === 'stuck') throw notNow(host, asked, id, head)
   if (replay.isRenewing) return head
-  if (replay.hasCodeEnded || replay.cancellation !== undefined) throw tooLate(record, store.nameOf(id), head)
+  if (replay.hasCodeEnded) throw tooLate(record, store.nameOf(id), head)
   const verdict = enter(host, id, () => replay.requests.consider('update', asked.name, asked.value))
   if (verdict.state === 'failed') return verdict
   draft.add({ ...record, value: verdict.value })

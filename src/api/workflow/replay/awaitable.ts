@@ -19,14 +19,15 @@ export interface Combinator {
   readonly onValue: Settle
   readonly onError: Settle
   readonly members: Awaitable[]
-  /** How many members have not resolved. */
-  missing: number
+  /** The `onValue` of each member that has not resolved. */
+  readonly pending: Set<Settle>
   /** The combinator that the same turn has made before this one. */
   readonly last: Combinator | undefined
   /** Whether it needs none of its members any more. */
   isSettled?: true
-  /** Whether it is a `Promise.all` that another one may replace. */
-  hasLost?: true
+  /** Whether it is a `Promise.all` that another one may replace, and whether a function has ever awaited it. */
+  hasLost?: boolean
+  wasAwaited?: boolean
 }
 
 export interface Watcher {

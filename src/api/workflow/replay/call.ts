@@ -72,6 +72,8 @@ export class Call {
   condition: (() => boolean) | undefined
   /** Whether the code has named the end of a sleep, and not its length. */
   isDated = false
+  /** Whether a wait has ended because its time was over. */
+  isExpired = false
   /** See `OpenCalls.mute`. */
   isMuted = false
   /** How the promise has settled. A cancelled step or child stays open after that, until it has ended. */

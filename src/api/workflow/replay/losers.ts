@@ -5,6 +5,7 @@
  * 2. A `Promise.all` of signals replaces one with the same signals that has lost.
  */
 
+import { isAwaited } from '../../../call/caller-stack.ts'
 import type { HistoryRecord } from '../history/record.ts'
 import { Awaitable, type Combinator, type Settle, type Watcher } from './awaitable.ts'
 import type { Call, Executor } from './call.ts'
@@ -17,8 +18,10 @@ export class Losers implements Rules, Watcher {
   /** The combinators that this turn has made, and those whose last member it has resolved. */
   readonly #made: Combinator[] = []
   readonly #completed: Combinator[] = []
-  /** Each `Promise.all` that has lost, by the names of its signals. */
-  readonly #lost = new Map<string, Combinator[]>()
+  /** Each `Promise.all` that another one may yet replace, by the names of its signals. */
+  readonly #alls = new Map<string, Set<Combinator>>()
+  /** The latest of them that no function has awaited yet. */
+  #spare: Combinator | undefined
   /** The waits that have taken a signal for a `Promise.all` which the code may not have read. */
   readonly #holding = new Set<Wait>()
   readonly #earlier: Signal[] = []
@@ -53,16 +56,17 @@ export class Losers implements Rules, Watcher {
   joined(member: Awaitable, onValue: Settle, onError: Settle, name: () => string): readonly [Settle, Settle] {
     const last = this.#made.at(-1)
     const isLast = last !== undefined && (last.onValue === onValue || last.onError === onError)
-    const combinator: Combinator = isLast ? last : { name: name(), onValue, onError, members: [], missing: 0, last }
+    const combinator = isLast ? last : { name: name(), onValue, onError, members: [], pending: new Set<Settle>(), last }
     // The functions that two members share tell the same as the stack, also where that has another form.
     if (isLast) combinator.name = last.onError !== onError ? 'any' : last.onValue === onValue ? 'race' : 'all'
     else this.#made.push(combinator)
-    combinator.missing++
+    combinator.pending.add(onValue)
     combinator.members.push(member)
     member.combinators.push(combinator)
     const passing = (settle: Settle, isDecisive: () => boolean) => (outcome: unknown) => {
       if (isDecisive()) this.#settle(combinator)
-      else if (--combinator.missing === 0) this.#completed.push(combinator)
+      else if (!isRace(combinator) && combinator.pending.delete(onValue) && combinator.pending.size === 0)
+        this.#completed.push(combinator)
       return settle(outcome)
     }
     return [passing(onValue, () => isRace(combinator)), passing(onError, () => /^(race|all)$/.test(combinator.name))]
@@ -75,7 +79,7 @@ export class Losers implements Rules, Watcher {
     const recorded = takers?.find((call) => call?.name === signal.name)
     const open = openOf(oldest)
     const isRaced = open?.every(isRace) === true
-    if (isRaced && (recorded === undefined ? !open.some((race) => wins(race, value)) : recorded !== oldest)) {
+    if (isRaced && ((recorded ?? oldest) !== oldest || !open.some((race) => wins(race, value)))) {
       calls.setAside(oldest)
       return undefined
     }
@@ -92,16 +96,25 @@ export class Losers implements Rules, Watcher {
     if (open?.length === 1 && open[0]?.name === 'all') this.#holding.add(call as Wait)
   }
 
+  /** Looks at the `Promise.all`s that are new, are asked again, or may get their last signal now. */
+  look(): Promise<unknown> | undefined {
+    if (this.#made.length + this.#alls.size === 0) return undefined
+    const next = (this.#ports.calls.inbox.next?.waiting[0] as Wait | undefined)?.promise.combinators ?? []
+    const made = this.#made.filter(isOfSignals)
+    const earlier = [...new Set(made.map(namesOf))].flatMap((names) => [...(this.#alls.get(names) ?? [])])
+    const alls = new Set([...next.filter(isOfSignals), ...earlier, this.#spare ?? [], ...made].flat())
+    return Promise.all([...alls].map((all) => this.#look(all)))
+  }
+
   endTurn(_record: HistoryRecord, isOver: boolean): void {
     // Only a listener of a `Promise.all` can have let the code go on in the turn that has completed it.
-    for (const all of this.#completed.splice(0))
-      if (all.hasLost !== true || this.#hasCalled || isOver)
-        for (const wait of signalsOf(all)) this.#holding.delete(wait)
+    const read = this.#completed.splice(0).filter(({ hasLost }) => hasLost !== true || this.#hasCalled || isOver)
+    for (const wait of read.flatMap(signalsOf)) this.#holding.delete(wait)
     this.#hasCalled = false
-    for (const all of this.#lost.size === 0 ? [] : this.#made) this.#replace(all)
-    this.#made.length = 0
+    for (const all of this.#made.splice(0).filter(isOfSignals)) this.#replace(all)
+    for (const all of read.filter(isOfSignals)) this.#forget(all)
     for (const wait of isOver ? this.#holding : [])
-      if (wait.promise.combinators.every(({ missing }) => missing > 0)) this.#putBack(wait)
+      if (wait.promise.combinators.every(({ pending }) => pending.size > 0)) this.#putBack(wait)
   }
 
   #settle(combinator: Combinator): void {
@@ -120,23 +133,37 @@ export class Losers implements Rules, Watcher {
   }
 
   #lose(all: Combinator): void {
-    if (all.name !== 'all' || all.missing === 0 || all.hasLost || signalsOf(all).length === 0) return
-    all.hasLost = true
-    this.#lost.set(namesOf(all), [...(this.#lost.get(namesOf(all)) ?? []), all])
+    if (all.name === 'all' && all.pending.size > 0) all.hasLost = true
+  }
+
+  /** A `Promise.all` has not lost while a function awaits it. It has if the function has gone on without it. */
+  async #look(all: Combinator): Promise<void> {
+    const [resolve] = all.isSettled ? [] : all.pending
+    if (this.#spare === all) this.#spare = undefined
+    if (resolve === undefined) return
+    const isNeeded = await isAwaited(resolve)
+    all.hasLost = !isNeeded && (all.hasLost === true || all.wasAwaited === true)
+    all.wasAwaited ||= isNeeded
+    if (!all.wasAwaited && !all.hasLost) this.#spare = all
   }
 
   #replace(all: Combinator): void {
-    const losers = all.name === 'all' ? this.#lost.get(namesOf(all)) : undefined
-    // A loser of this turn may be newer.
-    const isOlder = (loser: Combinator): boolean => this.#made.indexOf(loser) < this.#made.indexOf(all)
-    for (const loser of losers?.filter(isOlder) ?? []) {
-      losers?.splice(losers.indexOf(loser), 1)
+    const alls = this.#alls.get(namesOf(all)) ?? new Set()
+    const losers = [...alls].filter(({ hasLost }) => hasLost)
+    this.#alls.set(namesOf(all), alls.add(all))
+    for (const loser of losers) {
+      alls.delete(loser)
       loser.isSettled = true
       for (const wait of signalsOf(loser).filter((each) => openOf(each)?.length === 0)) {
         this.#ports.calls.mute(wait)
         this.#putBack(wait)
       }
     }
+  }
+
+  #forget(all: Combinator): void {
+    const alls = this.#alls.get(namesOf(all))
+    if (alls?.delete(all) === true && alls.size === 0) this.#alls.delete(namesOf(all))
   }
 
   #putBack(wait: Wait): void {
@@ -167,6 +194,10 @@ function branchOf({ members }: Combinator): unknown {
 
 function signalsOf(all: Combinator): Wait[] {
   return waitsOf(all).filter(({ kind }) => kind === 'signal')
+}
+
+function isOfSignals(all: Combinator): boolean {
+  return all.name === 'all' && signalsOf(all).length > 0
 }
 
 function namesOf(all: Combinator): string {

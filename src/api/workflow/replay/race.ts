@@ -2,6 +2,7 @@
 
 import { badArgument } from '../../../base/argument.ts'
 import { required } from '../../../base/assert.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import { Call } from './call.ts'
 import type { Rules } from './rules.ts'
 import { Scope } from './scope.ts'
@@ -12,6 +13,8 @@ export interface RacePorts {
   readonly rules: Rules
   /** The scope of the function in `run.race` that begins at this moment. */
   beginning: Scope | undefined
+  /** The waits whose time was over before their races. Each is resolved after the signals that came in time. */
+  readonly overdue: { readonly until: WallMillis; readonly resolve: () => void }[]
   /** Returns the result of a call that must not go on: its scope is cancelled, or the time is wrong. */
   refusal(method: string, scope: Scope): Promise<never> | undefined
   /** Cancels a loser, and puts its signals back. Returns a promise if it has steps to undo. */
@@ -37,11 +40,8 @@ export function race(
   const functions = new Call({ kind: 'step', count: 0, name: '', scope: Scope.ofRace(parent) }, ports.rules)
   let first: Member | undefined
   const members = parts.map(([name, part]): Member => {
-    if (part instanceof Call) return { name, outcome: part.promise, call: part }
-    const [outer, scope] = [ports.beginning, Scope.ofRace(parent)]
-    ports.beginning = scope
-    const member = { name, scope, outcome: (async () => part(runOf(scope) as never))() }
-    ports.beginning = outer
+    if (part instanceof Call && !part.isExpired) return { name, outcome: part.promise, call: part }
+    const member = { name, ...(part instanceof Call ? postponed(part, ports) : begun(part, parent, ports, runOf)) }
     const end = (): void => {
       first ??= member
       functions.resolve(functions)
@@ -60,6 +60,18 @@ export function race(
   return Promise.race([functions.promise, ...racing]).then(decided, decided)
 }
 
+function begun(part: Part, parent: Scope, ports: RacePorts, runOf: (scope: Scope) => unknown): Omit<Member, 'name'> {
+  const [outer, scope] = [ports.beginning, Scope.ofRace(parent)]
+  ports.beginning = scope
+  const outcome = (async () => part(runOf(scope) as never))()
+  ports.beginning = outer
+  return { scope, outcome }
+}
+
+function postponed({ until, promise }: Call, { overdue }: RacePorts): Omit<Member, 'name'> {
+  return { outcome: new Promise<void>((resolve) => overdue.push({ until, resolve })).then(() => promise) }
+}
+
 function drop({ call, scope }: Member, ports: RacePorts): Promise<unknown> | undefined {
   if (call === undefined) return scope && ports.drop(scope)
   if (call.isWait || call.work?.isUncancellable === true) return undefined
@@ -73,6 +85,6 @@ function checkedMembers(members: object): (readonly [name: string, member: Call 
   return Object.entries(members).map(([name, given]: [string, unknown]) => {
     const member = typeof given === 'function' ? (given as Part) : Call.of(given)
     if (member !== undefined) return [name, member]
-    throw badArgument(`member '${name}' of \`run.race\``, 'one call of `run`, or a function `(run) => …`', given)
+    throw badArgument(`member '${name}' of \`run.race\``, 'one step, wait or child, or a function `(run) => …`', given)
   })
 }

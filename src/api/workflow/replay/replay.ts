@@ -92,6 +92,7 @@ export class Replay implements Calls {
   readonly undoing: Undoing = new Undoing(this)
   /** The records that follow from the code, and that the history lacks. */
   readonly owed: NewRecord[] = []
+  readonly overdue: Calls['overdue'] = []
   readonly labels: Calls['labels'] = new Map()
   /** How many records the code has got. */
   position = 0
@@ -112,13 +113,12 @@ export class Replay implements Calls {
   #state: State = { name: 'queued' }
   /** The code may use its run only in a turn. It is `reading` in a query, a validator or a condition. */
   #activity: 'idle' | 'turn' | 'reading' = 'idle'
-  /** The steps that the code has got, and their size. A fork and each replay count the same. */
+  /** The steps that the code has got, and their size. Each replay counts the same. */
   readonly #length = { steps: 0, bytes: 0 }
   #random: SeededRandom | undefined
   /** Whether the next record has ended a wait already. */
   #isLookingAhead = false
   #isCancelled = false
-  #refusals = 0
 
   constructor(ports: ReplayPorts) {
     this.#ports = ports
@@ -161,7 +161,8 @@ export class Replay implements Calls {
 
   /** How the run ends, once nothing else is left to do. */
   get ending(): End | NextInput | undefined {
-    return this.undoing.scopes.size === 0 ? this.#state.ending : undefined
+    const { ending } = this.#state
+    return ending && [...this.undoing.scopes.keys()].every((scope) => this.#isDispensable(scope)) ? ending : undefined
   }
 
   /** Whether the code has returned, and the run goes on with a fresh history. */
@@ -193,7 +194,8 @@ export class Replay implements Calls {
     const isNews = record.type !== 'signal' && (!isOutcome(record) || this.calls.get(record.call) !== undefined)
     const due = (isEvent && isNews) || this.#isLookingAhead ? this.#dueBefore(record) : undefined
     this.#isLookingAhead = due !== undefined
-    if (due === undefined) this.#pass(record)
+    if (due === undefined) this.position++
+    if (due === undefined && record.type !== 'signal') this.#count(record)
     if (isInert(record)) return
     this.now = Math.max(this.now, record.at)
     // This precedes the turn, whose microtasks must keep their order in each replay.
@@ -207,6 +209,8 @@ export class Replay implements Calls {
     do {
       this.calls.turn++
       await this.#ports.settled()
+      const looking = this.rules.look?.()
+      if (looking !== undefined) await looking
       this.rules.endTurn(record, this.hasCodeEnded && this.#protected.size === 0)
     } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.rules.frozen?.revive())
     // A loop of waits that are over at once must not keep the record from the code.
@@ -248,7 +252,7 @@ export class Replay implements Calls {
       throw invalidArgument(
         `a function in \`run.race\` has called \`${method}\` of an outer \`run\`, which the race cannot cancel: use the \`run\` that the function gets`,
       )
-    return scope.cancellation && this.#refuse(scope.cancellation.error)
+    return scope.cancellation && this.#refuse(scope.cancellation)
   }
 
   call(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown> {
@@ -329,6 +333,7 @@ export class Replay implements Calls {
   /** The end of the run, or of a scope around the race, deals with its losers. */
   drop(loser: Scope): Promise<unknown> | undefined {
     if (loser.cancellation !== undefined || !this.isInTurn('race', loser)) return undefined
+    loser.isLoser = true
     const undone = this.cancel(loser).catch(() => {})
     for (const putBack of loser.onLoss ?? []) putBack()
     return this.undoing.concerns(loser) ? undone : undefined
@@ -355,12 +360,13 @@ export class Replay implements Calls {
     this.#state = state
   }
 
-  #pass(record: HistoryRecord): void {
-    this.position++
+  /** A signal counts when a wait takes it, because a fresh history begins with the unread ones. */
+  #count(record: HistoryRecord): void {
     if (isCounted(record)) this.#length.steps++
     if (record.type === 'done' && record.large !== undefined)
       this.#length.bytes += sizeOf({ ...record, large: undefined }) + record.large.bytes
-    else if (isCounted(record) || record.type === 'answer') this.#length.bytes += sizeOf(record)
+    else if (isCounted(record) || record.type === 'answer' || record.type === 'retry')
+      this.#length.bytes += sizeOf(record)
   }
 
   #owe(record: NewRecord): void {
@@ -372,6 +378,12 @@ export class Replay implements Calls {
       throw invalidArgument(
         `a query, a validator or a condition has called \`run.${method}\`: let it only read variables`,
       )
+  }
+
+  /** The end of a run does not wait for a loser of `run.race` that has nothing to undo, and does not clean up. */
+  #isDispensable(scope: Scope): boolean {
+    const isQuiet = (call: Call): boolean => !call.scope.isProtected && call.child === undefined
+    return scope.isLoser && this.calls.within(scope).every(isQuiet) && !this.undoing.concerns(scope)
   }
 
   /** An uncancellable scope goes on to its end, and a cancelled one may clean up. */
@@ -388,9 +400,10 @@ export class Replay implements Calls {
     return call.promise
   }
 
-  #refuse(cancellation: Uint8Array): Promise<never> {
-    if (++this.#refusals <= MOST_REFUSALS) {
-      const refusal = Promise.reject(this.errorOf(cancellation))
+  #refuse(cancellation: Cancellation): Promise<never> {
+    cancellation.refusals = (cancellation.refusals ?? 0) + 1
+    if (cancellation.refusals <= MOST_REFUSALS) {
+      const refusal = Promise.reject(this.errorOf(cancellation.error))
       refusal.catch(() => {})
       return refusal
     }
@@ -422,15 +435,16 @@ export class Replay implements Calls {
 
   /** Returns a wait whose time was over before this record. */
   #dueBefore(record: HistoryRecord): Call | undefined {
-    const at = ('sentAt' in record && record.sentAt) || record.at
-    const due = this.calls.dueAt(record.type === 'signal' ? at - 1 : at)
+    const due = this.calls.dueAt(timeOf(record) - Number(record.type === 'signal'))
     return due && this.rules.frozen?.endsBefore(due, record, this.position) !== false ? due : undefined
   }
 
   #giveSignal(): boolean {
     const { inbox } = this.calls
     const { unread: [taken] = [], waiting = [] } = inbox.next ?? {}
-    if (taken === undefined) return false
+    const over = this.overdue.findIndex(({ until }) => taken === undefined || until < timeOf(taken.signal))
+    if (over >= 0) this.overdue.splice(over, 1)[0]?.resolve()
+    if (over >= 0 || taken === undefined) return over >= 0
     const due = this.#dueBefore(taken.signal)
     if (due !== undefined) this.#expire(due)
     if (due !== undefined) return true
@@ -439,6 +453,7 @@ export class Replay implements Calls {
     if (call === undefined) return true
     inbox.take(call.name)
     call.taken = taken
+    this.#count(taken.signal)
     for (const { onLoss } of call.scope.path) onLoss?.push(() => call.scope.cancellation && this.calls.putBack(call))
     this.#close(call).resolve(value)
     return true
@@ -559,6 +574,7 @@ export class Replay implements Calls {
     const call = this.#callOf(record.call)
     if (call === undefined) return
     call.mayHaveBegun = false
+    call.isExpired = call.isWait
     if (type === 'retry' || (type === 'failed' && call.kind === 'undo')) this.trouble = record
     else if (this.trouble?.call === call.key || call.kind === 'undo') this.trouble = undefined
     if (type === 'retry') Object.assign(call, { attempts: record.attempt, until: record.nextAt, isBusy: false })
@@ -591,4 +607,9 @@ export class Replay implements Calls {
     this.divergence ??= new TroupeError('DIVERGED', `the code of workflow '${this.definition.name}' ${what}: ${remedy}`)
     this.#ports.strayed?.()
   }
+}
+
+/** The time that counts for deadlines. */
+function timeOf(record: HistoryRecord): WallMillis {
+  return ('sentAt' in record && record.sentAt) || record.at
 }

@@ -6,6 +6,8 @@ export interface Cancellation {
   /** The encoded error. */
   readonly error: Uint8Array
   readonly at: WallMillis
+  /** How many calls it has refused. */
+  refusals?: number
 }
 
 export class Scope {
@@ -13,6 +15,8 @@ export class Scope {
   own: Cancellation | undefined
   /** In a function of `run.race`: the functions that put its signals back. */
   onLoss: (() => void)[] | undefined
+  /** Whether it has lost a `run.race`. */
+  isLoser = false
   /** Whether waits of this scope were set aside. */
   hasLosers = false
   readonly #parent: Scope | undefined

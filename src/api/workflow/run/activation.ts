@@ -90,7 +90,7 @@ export interface Renewal {
   readonly version: number
 }
 
-/** Replaces the history. The run keeps its rules, and its place within its limits. */
+/** Replaces the history. The run keeps its place within its limits, and its rules unless its code has a higher version. */
 export function renew(draft: Draft, { input, signals, version }: Renewal, values: RunValues): void {
   const { head, history } = draft
   if (head === undefined || !tidy(draft, false, values)) return
@@ -100,7 +100,7 @@ export function renew(draft: Draft, { input, signals, version }: Renewal, values
   const fresh = { nonce, seed: nonce, pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES, notes: NONE }
   draft.begin({ ...head, ...fresh, version, state: 'running' })
   draft.add({ type: 'start', value: input })
-  draft.add({ type: 'rules', version: history.rules })
+  draft.add({ type: 'rules', version: version > head.version ? RULES_VERSION : history.rules })
   if (place !== undefined) for (const type of ['ask', 'permit'] as const) draft.add({ ...place, type, at: draft.now })
   for (const record of carried) draft.add(record)
 }

@@ -226,6 +226,20 @@ test('the code learns at the same step in each replay that it should continue as
   expect(await stage.result(run)).toEqual([9, false])
 })
 
+test('unread signals do not tell the code to continue as new, and failed attempts do', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    await run.signal('begin')
+    const seen = [run.shouldContinueAsNew()]
+    const work = ({ attempt }: StepContext) => attempt === 10 || failing('x'.repeat(25_000))()
+    for (let count = 0; count < 40; count++) await run.step('try', work, { maxAttempts: 10, retry: () => 0 })
+    return [...seen, run.shouldContinueAsNew()]
+  })
+  const run = await stage.run(flow)
+  for (let count = 0; count < 10; count++) await stage.tell(run.signal('data', new Uint8Array(990_000)))
+  await stage.tell(run.signal('begin'))
+  expect(await stage.result(run)).toEqual([false, true])
+})
+
 test('an update reaches a run whose place comes in the same commit', async () => {
   const ping = defineUpdate<void, string>('ping')
   const code = (run: WorkflowRun, isFirst: boolean) => {

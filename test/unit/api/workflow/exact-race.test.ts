@@ -151,3 +151,47 @@ test('a race in a loser rejects, although its own member catches the cancellatio
   await stage.result(await stage.run(flow))
   expect(stage.done).toEqual(['CANCELLED'])
 })
+
+test.each([
+  [50, 'pay'],
+  [150, 'abandoned'],
+])('a signal after %i ms wins against a reused timer only if it came before its end', async (time, winner) => {
+  const flow = defineWorkflow('w', async (run) => {
+    const abandoned = run.sleep(100)
+    await run.step('price', stage.effect('price', 200))
+    return (await run.race({ abandoned, pay: (run) => Promise.all([run.signal('card'), run.signal('pin')]) })).name
+  })
+  const run = await stage.run(flow)
+  await stage.tell(run.signal('card'))
+  await stage.world.pass(time)
+  await stage.tell(run.signal('pin'))
+  expect(await stage.result(run)).toBe(winner)
+})
+
+test('the end of a run waits for the cleanup of a loser, but not for a step that has nothing to undo', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    const tidy = (run: WorkflowRun<Record<string, unknown>, never>) =>
+      run.signal('go').catch(() => run.step('tidy', stage.effect('tidy', 50), { uncancellable: true }))
+    return (await run.race({ slow: run.step('ask', never), tidy, late: run.sleep(100) })).name
+  })
+  const run = await stage.run(flow)
+  await stage.world.pass(200)
+  expect([await statesOf(run), stage.done]).toEqual([['completed'], ['tidy']])
+})
+
+test('a loser that ignores its cancellation does not stop the cleanup of later calls', { tags: 'long' }, async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    const poll = async (run: WorkflowRun<Record<string, unknown>, never>) => {
+      for (;;) await run.sleep(DAY).catch(() => {})
+    }
+    await run.race({ poll, late: run.sleep(10) })
+    await run.sleep(10)
+    await run
+      .race({ go: run.signal('go') })
+      .catch(() => run.step('tidy', stage.effect('tidy'), { uncancellable: true }))
+  })
+  const run = await stage.run(flow)
+  await stage.world.pass(100)
+  await stage.tell(run.cancel())
+  expect(stage.done).toEqual(['tidy'])
+})

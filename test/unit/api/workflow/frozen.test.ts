@@ -56,6 +56,16 @@ describe.each(['0.3.0', '0.4.0'])('in a run of %s', (version) => {
     expect([await stage.result(run), await stage.result(fork)]).toEqual(Array(2).fill(['tea', 'renew', 'jam', 'oil']))
   })
 
+  test('a fresh history has the rules of today if the code has a higher version', async () => {
+    const code = (run: WorkflowRun, isFresh: boolean) =>
+      isFresh ? run.signal('go', { timeout: -1, otherwise: 'now' }) : run.continueAsNew(true)
+    writeAs(version)
+    const flow = defineWorkflow('w', code, { version: 2 })
+    const run = await stage.start(stage.open(), flow, false)
+    stage.open(flow)
+    expect(await stage.result(run)).toBe('now')
+  })
+
   test('a deadline that has passed is refused, because the code may have caught that error', async () => {
     const run = await begunBy(
       version,

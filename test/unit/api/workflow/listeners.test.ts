@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
-import { Stage } from './stage.ts'
+import { Stage, statesOf } from './stage.ts'
 
 const allOf = (...members: Promise<unknown>[]) => Promise.all(members)
 let stage: Stage
@@ -179,4 +179,72 @@ test('the `timeout` of a `Promise.all` that was replaced still reaches its liste
   await stage.world.pass(200)
   await stage.tell(run.signal('go', 1))
   expect(await stage.result(run)).toEqual([[1], 1000])
+})
+
+const nap = async (run: WorkflowRun): Promise<void> => {
+  await run.sleep(100)
+}
+
+test.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
+  ['an async function', (run) => Promise.race([approvals(run), nap(run)])],
+  [
+    'a race of a later turn',
+    async (run) => {
+      const both = approvals(run)
+      await run.step('ask', () => {})
+      return Promise.race([both, run.sleep(100)])
+    },
+  ],
+  [
+    'the second of two races',
+    (run) => Promise.race([approvals(run), Promise.race([run.signal('x'), run.signal('y')]), run.sleep(100)]),
+  ],
+])('a `Promise.all` that has lost to %s is replaced, also if it has completed meanwhile', async (_, round) => {
+  const flow = defineWorkflow('w', async (run) => {
+    for (;;) {
+      const answers = await round(run)
+      if (answers !== undefined) return answers
+      await run.step('remind', stage.effect('remind', 100))
+    }
+  })
+  const troupe = stage.open(flow)
+  for (const pause of [0, 100]) {
+    const run = await stage.start(troupe, flow, undefined, `${pause}`)
+    await stage.world.pass(150)
+    await stage.tell(run.signal('legal', 1))
+    await stage.world.pass(pause)
+    await stage.tell(run.signal('finance', 2))
+    await stage.world.pass(1000)
+    expect(await statesOf(run)).toEqual(['completed'])
+    expect(await stage.result(run)).toEqual([1, 2])
+  }
+})
+
+test('a `Promise.all` that a function awaits is not replaced after an unrelated race', async () => {
+  const flow = defineWorkflow('w', (run) => {
+    const first = async () => await approvals(run)
+    const second = () => Promise.race([run.signal('hurry'), run.sleep(100)]).then(first)
+    return Promise.all([first(), second()])
+  })
+  const run = await stage.run(flow)
+  await stage.world.pass(200)
+  for (const value of [1, 2, 3, 4]) await stage.tell(run.signal(value % 2 === 1 ? 'legal' : 'finance', value))
+  expect((await stage.result(run)).flat()).toEqual([1, 2, 3, 4])
+})
+
+test('a wait that has lost to an async function takes its signal as late in a replay as at first', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    const approve = run.signal('approve')
+    await Promise.race([approve, nap(run)])
+    await run.sleep(1000)
+    return [await Promise.race([approve, run.signal('reject')]), await approve, await run.signal('end')]
+  })
+  const first = stage.open(flow)
+  const run = await stage.start(stage.open(), flow)
+  await stage.world.pass(500)
+  for (const name of ['reject', 'approve']) await stage.tell(run.signal(name, name))
+  await stage.world.pass(1000)
+  await stage.replace(first, flow)
+  await stage.tell(run.signal('end', 'end'))
+  expect(await stage.result(run)).toEqual(['reject', 'approve', 'end'])
 })

@@ -46,6 +46,8 @@ export interface Host {
   keep(promise: Promise<unknown>): void
   /** Returns the chain, which the code has made from the promise. */
   derive(promise: Promise<unknown>, chain: Promise<unknown>): Promise<unknown>
+  /** Returns the promise of a function. The list gets the promise that the function returns. */
+  adopt(promise: Promise<unknown>, returned: readonly Promise<unknown>[]): Promise<unknown>
   combine(method: Combinator, members: readonly Promise<unknown>[]): Promise<unknown>
   /** The clock of steps. Like `run.now()`, it is a multiple of the period when the run starts. */
   now(): number
@@ -101,13 +103,16 @@ export class Interpreter {
       }
   }
 
-  async #function(body: readonly Statement[], outer: Context): Promise<unknown> {
+  async #function(body: readonly Statement[], outer: Context, returned: Promise<unknown>[] = []): Promise<unknown> {
     let context = outer
     let last: unknown
     // Loops are unrolled, because another async function would add microtasks.
     for (const statement of unrolled(body)) {
-      if (statement.kind === 'return') return this.#host.listen(this.#evaluate(statement.of, context))
       const promise = this.#evaluate(statement.of, context)
+      if (statement.kind === 'return') {
+        returned.push(promise)
+        return this.#host.listen(promise)
+      }
       if (statement.kind === 'const') {
         if (['chain', 'combine', 'helper', 'race', 'scope'].includes(statement.of.kind)) promise.catch(ignore)
         else this.#host.keep(promise)
@@ -149,8 +154,10 @@ export class Interpreter {
         const members = expression.members.map((member) => this.#evaluate(member, context))
         return this.#host.combine(expression.method, members)
       }
-      case 'helper':
-        return this.#function(expression.body, context)
+      case 'helper': {
+        const returned: Promise<unknown>[] = []
+        return this.#host.adopt(this.#function(expression.body, context, returned), returned)
+      }
       case 'race':
         return run.race(
           Object.fromEntries(expression.members.map((each, at) => [`m${at}`, this.#racer(each, context)])),
@@ -164,13 +171,15 @@ export class Interpreter {
   }
 
   #chain({ of, method, site, next }: Chain, context: Context): Promise<unknown> {
+    const returned: Promise<unknown>[] = []
     const callback = (value?: unknown): unknown => {
       this.#note(context, site, value)
-      return next === undefined ? show(value) : this.#host.listen(this.#evaluate(next, context))
+      if (next !== undefined) returned.push(this.#host.listen(this.#evaluate(next, context)))
+      return returned[0] ?? show(value)
     }
     const promise = this.#host.listen(this.#evaluate(of, context))
     const chain = method === 'then' ? promise.then(callback) : promise[method](callback)
-    return this.#host.derive(promise, chain)
+    return this.#host.adopt(this.#host.derive(promise, chain), returned)
   }
 
   #racer({ of, isFunction }: Member, context: Context): Racer {

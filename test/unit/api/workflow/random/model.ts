@@ -15,14 +15,15 @@ type Occurrence =
   | 'givenAgain'
   /** `run.race` has put a signal back. */
   | 'putBack'
-  /** A `Promise.all` was asked again, and Troupe cannot see rightly whether it had lost. The model errs with Troupe. */
-  | 'misjudged'
-  /** A signal has gone to a `Promise.all` that has rejected where Troupe cannot see it. Here too the model errs. */
+  /** A `Promise.all` was asked again, and the calls of `run` do not show rightly whether it had lost. */
+  | 'hidden'
+  /** A signal has gone to a `Promise.all` that a helper has rejected. */
   | 'swallowed'
 
 interface Signal {
   readonly name: string
   readonly value: string
+  readonly at: number
   /** The wait that has taken the signal. */
   taker?: Call | undefined
 }
@@ -61,6 +62,8 @@ class Call {
   name?: string
   /** Resolves when the step has ended, with its `undo` if that is due. */
   step?: Promise<StepOptions['undo']>
+  /** When a wait has ended because its time was over. */
+  expiredAt?: number
   isRace = false
   mayUndo = false
   state: 'open' | 'fulfilled' | 'rejected' = 'open'
@@ -99,6 +102,9 @@ export class Model implements Host {
   readonly #groups: Group[] = []
   /** For each chain, the promise at its beginning. */
   readonly #roots = new Map<Promise<unknown>, Promise<unknown>>()
+  readonly #returned = new Map<Promise<unknown>, readonly Promise<unknown>[]>()
+  /** The expired waits in `run.race`, which let the signals pass that came in time. */
+  readonly #overdue: { at: number; happen: () => void }[] = []
   readonly #agenda: { at: number; happen: () => void }[] = []
   readonly #undone: string[] = []
   /** The turns in which the code has made a call. */
@@ -108,7 +114,7 @@ export class Model implements Host {
 
   async execute(program: Program): Promise<Outcome> {
     for (const each of program.happenings)
-      if (each.kind === 'signal') this.#at(each.at, () => this.#signals.push({ name: each.name, value: each.value }))
+      if (each.kind === 'signal') this.#at(each.at, () => this.#signals.push({ ...each }))
     const interpreter = new Interpreter(this, 0)
     let outcome: Outcome | undefined
     void interpreter.execute(this.#run({ isCancelled: false }), program).then(() => {
@@ -139,19 +145,26 @@ export class Model implements Host {
     return chain
   }
 
+  adopt(promise: Promise<unknown>, returned: readonly Promise<unknown>[]): Promise<unknown> {
+    this.#returned.set(promise, returned)
+    return promise
+  }
+
   combine(method: Combinator, members: readonly Promise<unknown>[]): Promise<unknown> {
     // Troupe can tell when a race is decided, but follows a `Promise.all` only through its visible members.
     const followed = method === 'all' ? members.filter((member) => this.#isVisible(member)) : members
     const group = this.#group(method, followed, (winner) => {
-      if (isRace(group)) this.#markLosers(group, winner)
+      if (isRace(group)) this.#markLosers(members.filter((member) => member !== winner))
     })
     if (isRace(group)) this.#watchAsTroupe(group)
     if (method === 'all') this.#replaceLosers(group)
     group.promise = combine(method, members)
+    this.#returned.set(group.promise, members)
     if (method === 'all')
       for (const member of members)
         member.catch(() => {
           group.hasRejected = true
+          this.#markLosers(members)
         })
     return group.promise
   }
@@ -178,7 +191,9 @@ export class Model implements Host {
   #giveSignal(): boolean {
     for (const signal of this.#signals.filter(({ taker }) => taker === undefined)) {
       const waits = [...this.#calls.values()].filter((call) => call.name === signal.name && call.state === 'open')
-      signal.taker = waits.find((wait) => wait.takesSignal)
+      const taker = waits.find((wait) => wait.takesSignal)
+      if (taker !== undefined && this.#endOverdue(signal.at)) return true
+      signal.taker = taker
       if (signal.taker !== waits[0]) this.occurred.add('passedOver')
       if (signal.taker === undefined) continue
       const { hasListener, groups } = signal.taker
@@ -187,7 +202,13 @@ export class Model implements Host {
       signal.taker.end(signal.value)
       return true
     }
-    return false
+    return this.#endOverdue(Number.POSITIVE_INFINITY)
+  }
+
+  #endOverdue(before: number): boolean {
+    const first = this.#overdue.findIndex(({ at }) => at < before)
+    if (first >= 0) this.#overdue.splice(first, 1)[0]?.happen()
+    return first >= 0
   }
 
   #giveBack(call: Call, occurrence: Occurrence): void {
@@ -207,7 +228,10 @@ export class Model implements Host {
       return made.promise
     }
     const endAfter = (made: Call, duration: number, value: unknown): void =>
-      this.#at(this.#now + duration, () => made.end(value))
+      this.#at(this.#now + duration, () => {
+        if (made.state === 'open') made.expiredAt = this.#now
+        made.end(value)
+      })
     return {
       now: () => this.#now,
       sleep: (duration) => call((made) => endAfter(made, duration, undefined)),
@@ -271,10 +295,15 @@ export class Model implements Host {
     return this.#roots.get(promise) ?? promise
   }
 
-  #markLosers(race: Group, winner: Promise<unknown>): void {
-    const losers = race.members.filter((member) => member !== winner).map((member) => this.#rootOf(member))
-    for (const group of this.#groups)
-      if (group.promise !== undefined && losers.includes(group.promise)) group.hasLost = true
+  /** The promises inside a loser have lost too, unless a function awaits them. */
+  #markLosers(losers: readonly Promise<unknown>[]): void {
+    for (const loser of losers) {
+      const group = this.#groups.find(({ promise }) => promise === loser)
+      if (group?.isDecided === true) continue
+      if (group !== undefined) group.hasLost = true
+      const root = this.#roots.get(loser)
+      this.#markLosers([...(this.#returned.get(loser) ?? []), ...(root === undefined ? [] : [root])])
+    }
   }
 
   /** A `Promise.all` seems to lose if it is incomplete when a visible member would decide the next race. */
@@ -326,8 +355,11 @@ export class Model implements Host {
       (group) => group !== next && group.method === 'all' && !group.isReplaced && namesOf(group) === names,
     )
     // If the code goes on when a loser completes, then it seems to have read that loser.
-    const losers = earlier.filter((all) => all.seemsRejected || (all.seemsLost && !this.#busyTurns.has(all.lastTurn)))
-    if (earlier.some((all) => (all.hasRejected || all.hasLost) !== losers.includes(all))) this.occurred.add('misjudged')
+    const losers = earlier.filter((all) => all.hasRejected || (all.hasLost && !this.#busyTurns.has(all.lastTurn)))
+    const isShown = (all: Group): boolean =>
+      all.members.length === this.#returned.get(all.promise as Promise<unknown>)?.length &&
+      (all.hasRejected || all.hasLost) === (all.seemsRejected || all.seemsLost)
+    if (!earlier.every(isShown)) this.occurred.add('hidden')
     for (const loser of losers) loser.isReplaced = true
     for (const wait of losers.flatMap((loser) => this.#waitsOf(loser))) {
       const listens = (group: Group): boolean => !group.isReplaced && (!group.isDecided || group.seen.has(wait.promise))
@@ -338,7 +370,7 @@ export class Model implements Host {
   #race(race: Call, members: Record<string, Racer>): void {
     race.isRace = true
     const entries = Object.entries(members).map(([name, member]) => {
-      if (typeof member !== 'function') return { name, promise: member }
+      if (typeof member !== 'function') return { name, promise: this.#postponed(member) }
       const scope = { parent: race.scope, isCancelled: false }
       return { name, scope, promise: member(this.#run(scope)) }
     })
@@ -353,6 +385,13 @@ export class Model implements Host {
         )
       void (steps.length === 0 ? end() : undoInReverse(steps).then(end))
     })
+  }
+
+  #postponed(member: Promise<unknown>): Promise<unknown> {
+    const at = this.#calls.get(member)?.expiredAt
+    return at === undefined
+      ? member
+      : new Promise<void>((happen) => this.#overdue.push({ at, happen })).then(() => member)
   }
 
   /** Cancels a loser of `run.race`, and returns its steps that have an `undo`. */
