@@ -15,6 +15,7 @@ import { PLACEMENT } from '../history/mail.ts'
 import type { HistoryRecord, LargeValue } from '../history/record.ts'
 import { FORKING_MS, READING_MS, type RunStore } from '../history/store.ts'
 import { tried } from '../history/values.ts'
+import { Uploads } from './uploads.ts'
 
 /** A larger value takes several messages, so that it fits each engine to which it may migrate. */
 const PART_BYTES = 16 * 1024 * 1024
@@ -87,7 +88,7 @@ export class LargeValues {
     for (const { id, from } of partsOf(sweep, sweep.value)) {
       const deduplication = { id, mode: 'drop', window: 0 } as const
       const part = { ...COLD, payload: bytes.subarray(from, from + PART_BYTES), deduplication }
-      await repeat(() => driver.queues.send(this.#queue, part, options))
+      await repeat(() => Uploads.of(driver).pass(part.payload, () => driver.queues.send(this.#queue, part, options)))
     }
     // The first sweep may have ended before the value came.
     if (clock.now() >= due) await repeat(() => driver.queues.send(sweeps, sweeping, options))
@@ -119,8 +120,16 @@ export class LargeValues {
 
   /** Gives a fork its own copies, one at a time, so that it outlives its origin. */
   async copy(values: readonly LargeValue[], origin: Holder, fork: Holder, options: CallOptions): Promise<void> {
-    for (const value of values)
+    const { clock } = this.#store.parts
+    const { timeout = Number.POSITIVE_INFINITY } = options
+    const deadline = clock.now() + timeout
+    for (const value of values) {
+      if (clock.now() >= deadline) {
+        const message = `the large results of ${this.#store.nameOf(origin.run)} were not copied within ${timeout} ms: give the fork a longer \`timeout\``
+        throw new TroupeError('TIMEOUT', message)
+      }
       await this.put({ ...fork, value, claim: undefined }, await this.get(origin, value, options), options)
+    }
   }
 
   async remove(holder: Holder, value: LargeValue, options: CallOptions): Promise<void> {

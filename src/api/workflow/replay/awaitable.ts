@@ -12,17 +12,22 @@ import type { Call } from './call.ts'
 
 export type Settle = (outcome: unknown) => unknown
 
+/** A member of a combinator, with the functions that the combinator has passed to it. */
+export interface Member {
+  readonly promise: Awaitable
+  readonly onValue: Settle
+  readonly onError: Settle
+}
+
 /** A call of `Promise.race`, `any`, `all` or `allSettled`, as far as its members come from the run. */
 export interface Combinator {
   name: string
-  /** The functions that it has passed to its first member. */
-  readonly onValue: Settle
-  readonly onError: Settle
-  readonly members: Awaitable[]
-  /** The `onValue` of each member that has not resolved. */
-  readonly pending: Set<Settle>
+  /** A race that has settled forgets them. Otherwise its losers would keep the winner's value in memory. */
+  members: Member[]
+  /** The places of the members that have not resolved. */
+  readonly pending: Set<number>
   /** The combinator that the same turn has made before this one. */
-  readonly last: Combinator | undefined
+  last: Combinator | undefined
   /** Whether it needs none of its members any more. */
   isSettled?: true
   /** Whether it is a `Promise.all` that another one may replace, and whether a function has ever awaited it. */

@@ -8,7 +8,7 @@
 import { isAwaited } from '../../../call/caller-stack.ts'
 import type { HistoryRecord } from '../history/record.ts'
 import { Awaitable, type Combinator, type Settle, type Watcher } from './awaitable.ts'
-import type { Call, Executor } from './call.ts'
+import { Call, type Executor } from './call.ts'
 import type { RulePorts, Rules, Signal } from './rules.ts'
 
 type Wait = Call & { readonly promise: Awaitable }
@@ -55,21 +55,25 @@ export class Losers implements Rules, Watcher {
 
   joined(member: Awaitable, onValue: Settle, onError: Settle, name: () => string): readonly [Settle, Settle] {
     const last = this.#made.at(-1)
-    const isLast = last !== undefined && (last.onValue === onValue || last.onError === onError)
-    const combinator = isLast ? last : { name: name(), onValue, onError, members: [], pending: new Set<Settle>(), last }
+    const first = last?.members[0]
+    const isLast = last !== undefined && (first?.onValue === onValue || first?.onError === onError)
+    const combinator: Combinator = isLast ? last : { name: name(), members: [], pending: new Set(), last }
     // The functions that two members share tell the same as the stack, also where that has another form.
-    if (isLast) combinator.name = last.onError !== onError ? 'any' : last.onValue === onValue ? 'race' : 'all'
+    if (isLast) combinator.name = first?.onError !== onError ? 'any' : first.onValue === onValue ? 'race' : 'all'
     else this.#made.push(combinator)
-    combinator.pending.add(onValue)
-    combinator.members.push(member)
+    const place = combinator.members.push({ promise: member, onValue, onError }) - 1
+    combinator.pending.add(place)
     member.combinators.push(combinator)
-    const passing = (settle: Settle, isDecisive: () => boolean) => (outcome: unknown) => {
-      if (isDecisive()) this.#settle(combinator)
-      else if (!isRace(combinator) && combinator.pending.delete(onValue) && combinator.pending.size === 0)
-        this.#completed.push(combinator)
-      return settle(outcome)
+    return [this.#passing(combinator, place, 'onValue'), this.#passing(combinator, place, 'onError')]
+  }
+
+  #passing(combinator: Combinator, place: number, way: 'onValue' | 'onError'): Settle {
+    return (outcome) => {
+      const { name, members, pending } = combinator
+      if (way === 'onValue' ? isRace(combinator) : name === 'race' || name === 'all') this.#settle(combinator)
+      else if (!isRace(combinator) && pending.delete(place) && pending.size === 0) this.#completed.push(combinator)
+      return members[place]?.[way](outcome)
     }
-    return [passing(onValue, () => isRace(combinator)), passing(onError, () => /^(race|all)$/.test(combinator.name))]
   }
 
   takerOf(signal: Signal, value: unknown, waiting: readonly Call[]): Call | undefined {
@@ -121,15 +125,18 @@ export class Losers implements Rules, Watcher {
     if (combinator.isSettled) return
     combinator.isSettled = true
     for (const wait of waitsOf(combinator)) if (openOf(wait)?.length === 0) this.#ports.calls.setAside(wait)
-    for (const { source, listeners } of combinator.members.filter((member) => member.source?.promise !== member))
-      if (listeners === 0 && isRace(combinator)) (source as Wait).promise.isOutrun = true
     this.#lose(combinator)
+    if (!isRace(combinator)) return
+    for (const { promise } of combinator.members)
+      if (promise.listeners === 0 && promise.source?.promise !== promise)
+        (promise.source as Wait).promise.isOutrun = true
     // JavaScript hides the other members of a race. Each `Promise.all` since the turn's last race counts as one.
-    for (let other = combinator.last; other !== undefined && isRace(combinator); other = other.last) {
+    for (let other = combinator.last; other !== undefined; other = other.last) {
       if (branchOf(other) !== branchOf(combinator)) continue
-      if (isRace(other)) return
+      if (isRace(other)) break
       this.#lose(other)
     }
+    Object.assign(combinator, { members: [], last: undefined })
   }
 
   #lose(all: Combinator): void {
@@ -138,7 +145,8 @@ export class Losers implements Rules, Watcher {
 
   /** A `Promise.all` has not lost while a function awaits it. It has if the function has gone on without it. */
   async #look(all: Combinator): Promise<void> {
-    const [resolve] = all.isSettled ? [] : all.pending
+    const [place = -1] = all.isSettled ? [] : all.pending
+    const resolve = all.members[place]?.onValue
     if (this.#spare === all) this.#spare = undefined
     if (resolve === undefined) return
     const isNeeded = await isAwaited(resolve)
@@ -182,14 +190,12 @@ function openOf({ promise: { listeners, combinators } }: Wait): Combinator[] | u
 
 /** The waits that are members themselves. */
 function waitsOf({ members }: Combinator): Wait[] {
-  return members.flatMap((member) =>
-    member.source?.isWait && member.source.promise === member ? member.source : [],
-  ) as Wait[]
+  return members.flatMap(({ promise }) => (Call.of(promise)?.isWait ? promise.source : [])) as Wait[]
 }
 
 /** The function of a `run.race` to which a combinator belongs. The race inside `run.race` has one of its own. */
 function branchOf({ members }: Combinator): unknown {
-  return members[0]?.source?.scope.path.find(({ onLoss }) => onLoss !== undefined)
+  return members[0]?.promise.source?.scope.path.find(({ onLoss }) => onLoss !== undefined)
 }
 
 function signalsOf(all: Combinator): Wait[] {
@@ -212,13 +218,13 @@ function namesOf(all: Combinator): string {
  * Lets a value win a race, unless a member that is no call of the run has won it. The resolving function of a promise
  * reads `then` at once, but only if the promise is not resolved yet.
  */
-function wins({ onValue }: Combinator, value: unknown): boolean {
+function wins({ members: [first] }: Combinator, value: unknown): boolean {
   let isOpen = false
   const then = (resolve: Settle): unknown => resolve(value)
   const get = (): typeof then => {
     isOpen = true
     return then
   }
-  onValue(Object.defineProperty({}, 'then', { get }))
+  first?.onValue(Object.defineProperty({}, 'then', { get }))
   return isOpen
 }

@@ -10,7 +10,7 @@ import { messageOf, TroupeError } from '../../../base/error.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { validate } from '../../data/schema.ts'
-import { LONG_HISTORY, OPEN_CALLS_LIMIT } from '../definition/limits.ts'
+import { LONG_HISTORY, OPEN_CALLS_LIMIT, RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
 import type { ErrorClass, WorkflowDefinition } from '../definition/workflow.ts'
 import { type Child, cancelledError, type End } from '../history/changes.ts'
 import { sizeOf } from '../history/codec.ts'
@@ -360,11 +360,11 @@ export class Replay implements Calls {
     this.#state = state
   }
 
-  /** A signal counts when a wait takes it, because a fresh history begins with the unread ones. */
+  /** A signal counts when a wait takes it. A result that could never be in a history counts as empty. */
   #count(record: HistoryRecord): void {
+    const size = record.type === 'done' ? (record.large?.bytes ?? record.value.length) : 0
     if (isCounted(record)) this.#length.steps++
-    if (record.type === 'done' && record.large !== undefined)
-      this.#length.bytes += sizeOf({ ...record, large: undefined }) + record.large.bytes
+    if (record.type === 'done') this.#length.bytes += size > RUN_VALUE_LIMIT_BYTES ? 0 : size
     else if (isCounted(record) || record.type === 'answer' || record.type === 'retry')
       this.#length.bytes += sizeOf(record)
   }

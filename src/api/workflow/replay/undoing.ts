@@ -6,9 +6,9 @@ import type { RunValues } from '../history/values.ts'
 import { type Call, DEFAULT_ATTEMPTS, type Work } from './call.ts'
 import { Scope } from './scope.ts'
 
-/** A step that is done, and has an `undo`. */
+/** A step that is done, and has an `undo`. It lacks the promise of the call, which would keep a large result in memory. */
 interface Undoable {
-  readonly call: Call
+  readonly call: Pick<Call, 'key' | 'name' | 'scope'>
   readonly work: Work
   readonly value: Uint8Array | LargeValue
 }
@@ -42,14 +42,14 @@ export class Undoing {
     for (const goOn of this.#stuck.splice(0)) goOn()
   }
 
-  done(call: Call, value: Undoable['value']): void {
-    if (call.work?.undo !== undefined) this.#undoable.push({ call, work: call.work, value })
+  done({ key, name, scope, work }: Call, value: Undoable['value']): void {
+    if (work?.undo !== undefined) this.#undoable.push({ call: { key, name, scope }, work, value })
   }
 
   /** Whether a scope has steps with an `undo`, which are done or under way. */
   concerns(scope: Scope): boolean {
-    const calls = [...this.#undoable.map(({ call }) => call), ...this.#ports.open.values()]
-    return calls.some((call) => call.work?.undo !== undefined && call.scope.isIn(scope))
+    const open = [...this.#ports.open.values()].filter(({ work }) => work?.undo !== undefined)
+    return [...this.#undoable.map(({ call }) => call), ...open].some((call) => call.scope.isIn(scope))
   }
 
   /** Forgets the steps so far, which belong to the origin of a fork. */

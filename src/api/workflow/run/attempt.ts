@@ -136,11 +136,7 @@ export class StepAttempt {
   cancel(reason: () => unknown): void {
     if (this.#isOver || this.#timers.grace !== undefined) return
     const what = `has ignored its cancellation for ${GRACE_MS} ms, and may still have its effect`
-    this.#timers.grace = this.#after(GRACE_MS, () => {
-      this.#isFinal = true
-      this.#goesOn = this.#work.undo !== undefined && this.#late === undefined
-      this.#ports.warn(this.#giveUp(what).message)
-    })
+    this.#timers.grace = this.#after(GRACE_MS, () => this.#ports.warn(this.#giveUp(what).message))
     this.abort(reason())
   }
 
@@ -318,6 +314,9 @@ export class StepAttempt {
   }
 
   #giveUp(what: string): TroupeError {
+    const isCancelled = this.#timers.grace !== undefined
+    this.#isFinal ||= isCancelled
+    if (this.#late === undefined) this.#goesOn = isCancelled && this.#work.undo !== undefined
     this.#late ??= new TroupeError('TIMEOUT', `${callTitle(this.call.key)} ${what}`, { outcome: 'unknown' })
     if (!this.#goesOn) this.#rejections.work?.(this.#late)
     this.#rejections.attempt?.(this.#late)

@@ -1,27 +1,14 @@
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import type { ActorRef } from '../../../../src/api/actor/process/actor-ref.ts'
 import type { Program } from '../../../../src/api/actor/process/program.ts'
 import { targetOf } from '../../../../src/api/actor/process/reference.ts'
 import type { RemoteProcess } from '../../../../src/api/actor/remote/remote-process.ts'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
+import { isCollected } from '../../../collected.ts'
 import { openWorld } from '../message/world.ts'
 import { openRemoteWorld } from './remote-world.ts'
 
 const quiet = defineActor('quiet', { state: () => 0, handlers: {} })
-
-/** Collects garbage until the object is gone. Finalizers need some rounds. */
-async function isCollected(weak: WeakRef<object>): Promise<boolean> {
-  setFlagsFromString('--expose-gc')
-  const collect: () => void = runInNewContext('gc')
-  for (let round = 0; round < 10; round++) {
-    await new Promise((resolve) => setImmediate(resolve))
-    collect()
-    if (weak.deref() === undefined) return true
-  }
-  return false
-}
 
 test('actors that each spawn a successor and end do not stay in memory', async () => {
   const { troupe } = openWorld()

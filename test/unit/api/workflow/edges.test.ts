@@ -49,6 +49,14 @@ describe('a step that a cancellation has abandoned', () => {
     expect((await troupe.map(stock).get('tea'))?.value).toBe(0)
   })
 
+  test('is undone also if its `attemptTimeout` ends the wait for it', async () => {
+    const [name, work, { undo }] = stage.undoable('book', 8000)
+    const run = await stage.run(defineWorkflow('w', (run) => run.step(name, work, { undo, attemptTimeout: 5000 })))
+    await stage.tell(run.cancel())
+    await stage.world.pass(10_000)
+    expect([await statesOf(run), stage.done]).toEqual([['cancelled'], ['book', 'undo book']])
+  })
+
   test('is not undone if it fails after all', async () => {
     await abandon(() => stage.world.sleep(30_000).then(failing('no')), stage.effect('undo'))
     expect(stage.done).toEqual([])

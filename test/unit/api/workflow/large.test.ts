@@ -10,6 +10,7 @@ import {
   type WorkflowRun,
 } from '../../../../src/entry/index.ts'
 import { replayRuns, saveRuns } from '../../../../src/entry/simulation.ts'
+import { isCollected } from '../../../collected.ts'
 import { replacing } from '../entity/world.ts'
 import { DAY, failing, HOUR, never, Stage, statesOf } from './stage.ts'
 
@@ -46,6 +47,63 @@ function change({ world }: Stage, messages: Partial<Messages>, queues: Partial<Q
 }
 
 describe('a large result', () => {
+  const fetching = (run: WorkflowRun, options = {}) => run.step('fetch', () => filled(LARGE), options)
+
+  test.each<[string, (run: WorkflowRun) => Promise<Uint8Array>]>([
+    ['has an `undo`', (run) => fetching(run, { undo: () => {} })],
+    ['has won a `Promise.race`', (run) => Promise.race([fetching(run), run.signal('stop')])],
+    [
+      'has won a `run.race`',
+      async (run) => (await run.race({ got: fetching(run), late: run.sleep(HOUR) })).value as Uint8Array,
+    ],
+  ])('leaves the memory although its step %s', { tags: 'long' }, async (_, fetch) => {
+    const stage = new Stage()
+    const weak: WeakRef<object>[] = []
+    await stage.run(
+      agentWith(async (run) => {
+        await fetch(run).then((result) => void weak.push(new WeakRef(result)))
+        await run.signal('go')
+      }),
+    )
+    expect(await Promise.all(weak.map(isCollected))).toEqual([true])
+  })
+
+  test('waits while the program sends four others, also those of other runs', async () => {
+    const stage = new Stage()
+    const { queues } = stage.world.driver
+    const sending = { now: 0, most: 0 }
+    const send: Queues['send'] = async (queue, ...rest) => {
+      if (queue.name === VALUES) sending.most = Math.max(sending.most, ++sending.now)
+      await stage.world.sleep(10)
+      if (queue.name === VALUES) sending.now--
+      return queues.send(queue, ...rest)
+    }
+    change(stage, {}, { send })
+    const agent = agentWith(async (run) => (await Promise.all([1, 2, 3].map(() => fetching(run)))).length)
+    const troupe = stage.open(agent)
+    const runs = [await stage.start(troupe, agent), await stage.start(troupe, agent, undefined, 'b')]
+    expect([await stage.world.until(Promise.all(runs.map((run) => run.result()))), sending.most]).toEqual([[3, 3], 4])
+  })
+
+  test('does not tell the code to continue as new, because no input could carry it', async () => {
+    const stage = new Stage()
+    const agent = agentWith((run) => run.step('fetch', () => filled(9_000_000)).then(run.shouldContinueAsNew))
+    expect(await stage.result(await stage.run(agent))).toBe(false)
+  })
+
+  test('is not copied into a fork after the `timeout` of that call', async () => {
+    const stage = new Stage()
+    const { messages } = stage.world.driver
+    change(stage, { payload: (...given) => stage.world.sleep(600).then(() => messages.payload?.(...given)) })
+    const agent = agentWith(async (run) => {
+      for (const _ of [1, 2, 3]) await fetching(run)
+      await run.step('end', () => {})
+    })
+    const run = await stage.run(agent)
+    await stage.result(run)
+    await expect(stage.tell(run.fork({ from: 'end', timeout: 1000 }))).rejects.toMatchObject({ code: 'TIMEOUT' })
+  })
+
   test('reaches the code, also after a move, and its step runs once', async () => {
     const stage = new Stage()
     const agent = waiting(stage)
