@@ -72,8 +72,8 @@ export const WORKFLOWS = [
   {
     name: 'runs: wait for ever for a cancelled step',
     file: 'api/workflow/run/attempt.js',
-    find: 'this.#ports.warn(this.#giveUp(what).message);',
-    replace: '',
+    find: 'this.#ports.warn(this.#giveUp(what).message)',
+    replace: '{}',
     seeds: 300,
     options: RANDOM,
   },

@@ -78,7 +78,7 @@ const shopping = defineWorkflow(
     const word = await run.signal('closed')
     hold.cancel()
     await child.signal('word', word)
-    await run.step('part', ({ write }) => void write('bye'))
+    await run.step('part', ({ write }) => write('bye'))
     return [early, sum, await held, await child]
   },
   kept,

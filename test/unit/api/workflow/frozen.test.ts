@@ -57,7 +57,7 @@ describe.each(['0.3.0', '0.4.0'])('in a run of %s', (version) => {
   })
 
   test('a fresh history has the rules of today if the code has a higher version', async () => {
-    const code = (run: WorkflowRun, isFresh: boolean) =>
+    const code = async (run: WorkflowRun, isFresh: boolean) =>
       isFresh ? run.signal('go', { timeout: -1, otherwise: 'now' }) : run.continueAsNew(true)
     writeAs(version)
     const flow = defineWorkflow('w', code, { version: 2 })

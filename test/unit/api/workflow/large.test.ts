@@ -49,19 +49,16 @@ function change({ world }: Stage, messages: Partial<Messages>, queues: Partial<Q
 describe('a large result', () => {
   const fetching = (run: WorkflowRun, options = {}) => run.step('fetch', () => filled(LARGE), options)
 
-  test.each<[string, (run: WorkflowRun) => Promise<Uint8Array>]>([
+  test.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
     ['has an `undo`', (run) => fetching(run, { undo: () => {} })],
     ['has won a `Promise.race`', (run) => Promise.race([fetching(run), run.signal('stop')])],
-    [
-      'has won a `run.race`',
-      async (run) => (await run.race({ got: fetching(run), late: run.sleep(HOUR) })).value as Uint8Array,
-    ],
+    ['has won a `run.race`', async (run) => (await run.race({ got: fetching(run), late: run.sleep(HOUR) })).value],
   ])('leaves the memory although its step %s', { tags: 'long' }, async (_, fetch) => {
     const stage = new Stage()
     const weak: WeakRef<object>[] = []
     await stage.run(
       agentWith(async (run) => {
-        await fetch(run).then((result) => void weak.push(new WeakRef(result)))
+        await fetch(run).then((result) => void weak.push(new WeakRef(result as object)))
         await run.signal('go')
       }),
     )
