@@ -193,7 +193,7 @@ test.each<[string, RegExp, (run: WorkflowRun) => unknown]>([
   ['INVALID_ARGUMENT', /the members of `run.race`/, (run) => run.race([run.sleep(1)] as never)],
   [
     'INVALID_ARGUMENT',
-    /member 'a' of `run.race` must be one call/,
+    /member 'a' of `run.race` must be one step/,
     (run) => run.race({ a: Promise.all([run.sleep(1), run.sleep(2)]) }),
   ],
   ['INVALID_ARGUMENT', /member 'a' of `run.race`/, (run) => run.race({ a: run.sleep(1).then(() => 1) })],
