@@ -4,10 +4,16 @@
  */
 
 import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { defineWorkflow, open } from 'troupe'
 
 const [dataDir = '', turns = ''] = process.argv.slice(2)
-const megabytes = () => Math.round(process.resourceUsage().maxRSS * 0.001024)
+/** On Linux, `maxRSS` begins with the peak of the parent process. */
+const peak = () =>
+  process.platform === 'linux'
+    ? Number(/VmHWM:\s*(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1])
+    : process.resourceUsage().maxRSS
+const megabytes = () => Math.round(peak() * 0.001024)
 /** @param {number} turn */
 const contextOf = (turn) =>
   createHash('shake128', { outputLength: 1000 * turn })
