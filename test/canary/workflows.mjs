@@ -96,7 +96,7 @@ export const WORKFLOWS = [
   {
     name: 'runs: give signals to a `Promise.all` that has lost a race',
     file: 'api/workflow/replay/losers.js',
-    find: 'this.#lose(other);',
+    find: 'this.#lose(other, combinator);',
     replace: '',
     seeds: 300,
     options: RANDOM,

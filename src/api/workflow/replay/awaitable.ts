@@ -22,6 +22,8 @@ export interface Member {
 /** A call of `Promise.race`, `any`, `all` or `allSettled`, as far as its members come from the run. */
 export interface Combinator {
   name: string
+  /** Counts the combinators of the run. */
+  readonly number: number
   /** A race that has settled forgets them. Otherwise its losers would keep the winner's value in memory. */
   members: Member[]
   /** The places of the members that have not resolved. */
@@ -33,6 +35,8 @@ export interface Combinator {
   /** Whether it is a `Promise.all` that another one may replace, and whether a function has ever awaited it. */
   hasLost?: boolean
   wasAwaited?: boolean
+  /** The number of the race that it has lost. Only later combinators replace it. */
+  lostAt?: number
 }
 
 export interface Watcher {

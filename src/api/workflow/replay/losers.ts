@@ -26,6 +26,7 @@ export class Losers implements Rules, Watcher {
   readonly #holding = new Set<Wait>()
   readonly #earlier: Signal[] = []
   #hasCalled = false
+  #count = 0
 
   constructor(ports: RulePorts) {
     this.#ports = ports
@@ -57,7 +58,9 @@ export class Losers implements Rules, Watcher {
     const last = this.#made.at(-1)
     const first = last?.members[0]
     const isLast = last !== undefined && (first?.onValue === onValue || first?.onError === onError)
-    const combinator: Combinator = isLast ? last : { name: name(), members: [], pending: new Set(), last }
+    const combinator: Combinator = isLast
+      ? last
+      : { name: name(), number: ++this.#count, members: [], pending: new Set(), last }
     // The functions that two members share tell the same as the stack, also where that has another form.
     if (isLast) combinator.name = first?.onError !== onError ? 'any' : first.onValue === onValue ? 'race' : 'all'
     else this.#made.push(combinator)
@@ -134,13 +137,15 @@ export class Losers implements Rules, Watcher {
     for (let other = combinator.last; other !== undefined; other = other.last) {
       if (branchOf(other) !== branchOf(combinator)) continue
       if (isRace(other)) break
-      this.#lose(other)
+      this.#lose(other, combinator)
     }
     Object.assign(combinator, { members: [], last: undefined })
   }
 
-  #lose(all: Combinator): void {
-    if (all.name === 'all' && all.pending.size > 0) all.hasLost = true
+  #lose(all: Combinator, race: Combinator = all): void {
+    if (all.name !== 'all' || all.pending.size === 0) return
+    all.hasLost = true
+    all.lostAt ??= race.number
   }
 
   /** A `Promise.all` has not lost while a function awaits it. It has if the function has gone on without it. */
@@ -157,7 +162,7 @@ export class Losers implements Rules, Watcher {
 
   #replace(all: Combinator): void {
     const alls = this.#alls.get(namesOf(all)) ?? new Set()
-    const losers = [...alls].filter(({ hasLost }) => hasLost)
+    const losers = [...alls].filter(({ hasLost, lostAt = 0 }) => hasLost && lostAt < all.number)
     this.#alls.set(namesOf(all), alls.add(all))
     for (const loser of losers) {
       alls.delete(loser)

@@ -248,3 +248,17 @@ test('a wait that has lost to an async function takes its signal as late in a re
   await stage.tell(run.signal('end', 'end'))
   expect(await stage.result(run)).toEqual(['reject', 'approve', 'end'])
 })
+
+test('a `Promise.all` does not replace one that loses after it was made', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    const over = run.sleep(1)
+    await run.sleep(10)
+    const first = allOf(run.signal('go'))
+    await Promise.race([over, allOf(run.signal('go'))])
+    return first
+  })
+  const run = await stage.run(flow)
+  await stage.world.pass(50)
+  await stage.tell(run.signal('go', 1))
+  expect(await statesOf(run)).toEqual(['completed'])
+})
