@@ -20,7 +20,7 @@ export class Losers implements Rules, Watcher {
   readonly #completed: Combinator[] = []
   /** Each `Promise.all` that another one may yet replace, by the names of its signals. */
   readonly #alls = new Map<string, Set<Combinator>>()
-  /** The latest of them that no function has awaited yet. */
+  /** The latest `Promise.all` that no function has awaited yet. */
   #spare: Combinator | undefined
   /** The waits that have taken a signal for a `Promise.all` which the code may not have read. */
   readonly #holding = new Set<Wait>()
@@ -61,7 +61,7 @@ export class Losers implements Rules, Watcher {
     const combinator: Combinator = isLast
       ? last
       : { name: name(), number: ++this.#count, members: [], pending: new Set(), last }
-    // The functions that two members share tell the same as the stack, also where that has another form.
+    // The functions that two members share identify the combinator, even if the stack has an unknown format.
     if (isLast) combinator.name = first?.onError !== onError ? 'any' : first.onValue === onValue ? 'race' : 'all'
     else this.#made.push(combinator)
     const place = combinator.members.push({ promise: member, onValue, onError }) - 1
@@ -133,7 +133,7 @@ export class Losers implements Rules, Watcher {
     for (const { promise } of combinator.members)
       if (promise.listeners === 0 && promise.source?.promise !== promise)
         (promise.source as Wait).promise.isOutrun = true
-    // JavaScript hides the other members of a race. Each `Promise.all` since the turn's last race counts as one.
+    // JavaScript hides the other members of a race. So each `Promise.all` since the turn's last race counts as a member.
     for (let other = combinator.last; other !== undefined; other = other.last) {
       if (branchOf(other) !== branchOf(combinator)) continue
       if (isRace(other)) break
@@ -148,7 +148,7 @@ export class Losers implements Rules, Watcher {
     all.lostAt ??= race.number
   }
 
-  /** A `Promise.all` has not lost while a function awaits it. It has if the function has gone on without it. */
+  /** A `Promise.all` has lost if a function awaited it earlier, and none awaits it now. */
   async #look(all: Combinator): Promise<void> {
     const [place = -1] = all.isSettled ? [] : all.pending
     const resolve = all.members[place]?.onValue

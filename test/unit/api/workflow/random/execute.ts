@@ -29,7 +29,7 @@ const END = 3 * HORIZON
 
 /** One run of a program. Each move opens the next build, or the last one again. */
 export class Execution {
-  /** What the code has seen each time that Troupe has called it. */
+  /** One trace for each time that Troupe has called the code. */
   readonly traces: Trace[] = []
   /** The state of the run each time that the next build was opened. */
   readonly states: (RunState | undefined)[] = []
@@ -131,7 +131,7 @@ export class Execution {
     await interpreter.execute(run as unknown as Run, this.#program)
     if (ending === 'throw') throw new Error('the code failed')
     if (ending === 'continueAsNew' && round < 2) return run.continueAsNew(round + 1)
-    // What the calls do after the end of the code is not the subject of these tests.
+    // These tests ignore calls that go on after the code has ended.
     this.#rounds[round] = structuredClone(interpreter.trace)
     return 'done'
   }

@@ -35,7 +35,7 @@ export interface StepOptions {
   undo?: () => Promise<void>
 }
 
-/** What the code needs besides `run`. Through it, the model learns what Troupe has to find out by itself. */
+/** The services that the code needs besides `run`. They tell the model how the code uses each promise. */
 export interface Host {
   /** The definitions of the child and of the update. */
   readonly sleeper?: unknown
@@ -56,9 +56,9 @@ export interface Host {
 }
 
 export interface Trace {
-  /** What the code has seen, in order. */
+  /** The values and errors that the code has received, in order. */
   readonly lines: string[]
-  /** What the functions of `run.race` have seen. The manual gives no order to the cancellations of one moment. */
+  /** The same for the functions of `run.race`. The manual does not order simultaneous cancellations. */
   readonly racing: string[]
 }
 

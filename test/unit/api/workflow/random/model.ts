@@ -1,13 +1,13 @@
 /**
- * What the manual says about waits, in plain promises. It has no history and no replay, and the interpreter tells it how
- * the code uses each promise. Keep it independent of Troupe's source.
+ * Models the manual's rules for waits with plain promises. The model has no history and no replay. The interpreter tells
+ * it how the code uses each promise. Keep the model independent of Troupe's source.
  */
 
 import { combine, type Host, Interpreter, ignore, type Racer, type Run, type StepOptions } from './interpret.ts'
 import { type Outcome, outcomeOf } from './outcome.ts'
 import type { Combinator, Program } from './program.ts'
 
-/** What has happened at least once in a run. */
+/** An event that the model counts, at most once for each run. */
 type Occurrence =
   /** A signal has passed a wait over, by rule 1. */
   | 'passedOver'

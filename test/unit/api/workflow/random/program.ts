@@ -40,7 +40,7 @@ export interface Chain {
   site: number
   method: 'then' | 'catch' | 'finally'
   of: Expression
-  /** What the callback returns. */
+  /** The callback returns this expression. */
   next?: Expression
 }
 
@@ -81,9 +81,9 @@ export type Happening = { at: number } & (
 
 export interface Program {
   body: Statement[]
-  /** What the code does when its statements have ended. Without this, it waits for the horizon. */
+  /** The code ends in this way after its statements. By default, it waits for the horizon. */
   ending?: 'return' | 'throw' | 'continueAsNew'
-  /** What the handler of updates returns. */
+  /** The update handler returns this expression. */
   handler?: Expression
   /** The `timeout` of the workflow. */
   deadline?: number
