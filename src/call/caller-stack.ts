@@ -43,13 +43,9 @@ export function callerName(running: AnyFunction): string {
  * @param resolve as in `findCallers`. It may also be an unused function that `Promise.all` has passed to a member.
  */
 export function isAwaited(resolve: (value: never) => unknown): Promise<boolean> {
-  return new Promise((found) => {
-    const look = (): Promise<never> => {
-      found(/ at async (?!Promise\.\w+ \(index)/.test(plainStack(look, 32)))
-      return new Promise(() => {})
-    }
-    void Promise.resolve().then(look).then(resolve)
-  })
+  const read = (running: AnyFunction): string[] => plainStack(running, 32).split('\n')
+  const isOfFunction = (frame: string): boolean => / at async (?!Promise\.\w+ \(index)/.test(frame)
+  return new Promise((found) => findCallers(resolve, (frames) => found(frames.some(isOfFunction)), read))
 }
 
 function plainStack(running: AnyFunction, frames: number): string {
@@ -130,9 +126,13 @@ export function forCaller<Result>(call: Promise<Result>, signal?: AbortSignal, l
  *
  * @param resolve the promise's own function, by which V8 finds the promise. It is never called.
  */
-export function findCallers(resolve: (value: never) => void, use: (callers: readonly string[]) => void): void {
+export function findCallers(
+  resolve: (value: never) => void,
+  use: (callers: readonly string[]) => void,
+  read: typeof callersOf = callersOf,
+): void {
   const look = (): Promise<never> => {
-    use(callersOf(look))
+    use(read(look))
     return new Promise(() => {})
   }
   void Promise.resolve().then(look).then(resolve)
