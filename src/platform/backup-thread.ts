@@ -4,9 +4,11 @@ import { parentPort, workerData } from 'node:worker_threads'
 import type { BackupSettings } from '../api/runtime/backup-option.ts'
 import { required } from '../base/assert.ts'
 import { TroupeError } from '../base/error.ts'
+import { makeLastBackup, releaseIfAlone } from '../native/client/keeper/ending.ts'
 import { FirstStart } from '../native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../native/client/keeper/keeper.ts'
-import { type Archive, type BackupPorts, failureOf } from '../native/client/keeper/ports.ts'
+import { Ownership } from '../native/client/keeper/ownership.ts'
+import { type Archive, type BackupPorts, type Failure, failureOf } from '../native/client/keeper/ports.ts'
 import { nativeDriver } from '../native/client/native.ts'
 import { openArchive } from './backup/archive.ts'
 import type { FromBackups, ToBackups } from './backup/message.ts'
@@ -15,7 +17,7 @@ import { PortChannel, portEnds } from './thread/port-channel.ts'
 
 const parent = required(parentPort ?? undefined, 'the thread that started this one')
 const settings = workerData as BackupSettings
-const stop = new AbortController()
+const [halt, stop] = [new AbortController(), new AbortController()]
 const real = realPorts()
 /** By how much the time of the majority is ahead of the monotonic clock. */
 let offset = real.clock.wallTime() - real.clock.now()
@@ -30,7 +32,15 @@ async function connect(): Promise<PortChannel> {
   return new PortChannel(near)
 }
 
-async function work(archive: Archive, node: string, isRestoring: boolean): Promise<void> {
+/** The work of this thread for its node. */
+interface Work {
+  makeLast(): Promise<Failure | undefined>
+  /** Resolves when the halted work has given up its lock. */
+  end(): Promise<void>
+}
+
+/** @param archives the requests of the first end with the halt. The second serves the lease and the last backup. */
+function begin([archive, lasting]: readonly [Archive, Archive], node: string, isRestoring: boolean): Work {
   const time = {
     ...real,
     clock: { now: () => real.clock.now(), wallTime: () => Math.round(real.clock.now() + offset) },
@@ -41,27 +51,46 @@ async function work(archive: Archive, node: string, isRestoring: boolean): Promi
     node,
     driver,
     archive,
-    signal: stop.signal,
+    signal: halt.signal,
     log: { add: (report) => tell({ type: 'event', report }) },
     publish: (state) => tell({ type: 'state', state }),
   }
-  if (isRestoring) await new FirstStart(ports).run()
-  await new BackupKeeper(ports, settings).run()
-  await driver.close()
+  const ownership = settings.isCopy ? undefined : new Ownership(time, lasting)
+  const run = async (): Promise<void> => {
+    if (isRestoring) await new FirstStart(ports, ownership).run()
+    if (ownership !== undefined) await new BackupKeeper(ports, settings, ownership).run()
+  }
+  const running = run()
+  const last = { ...ports, archive: lasting, signal: stop.signal }
+  return {
+    makeLast: async () => ownership && makeLastBackup(last, settings.keep, ownership),
+    end: async () => {
+      await Promise.allSettled([running, ownership && releaseIfAlone(ports, ownership)])
+      await driver.close()
+    },
+  }
 }
 
-function serve(archive: Archive): void {
-  let working = Promise.resolve()
+function serve(archives: readonly [Archive, Archive]): void {
+  let work: Work | undefined
+  let lastMade = Promise.resolve()
+  const makeLast = async (): Promise<void> => {
+    const unbegun = failureOf(new TroupeError('CLOSED', 'the thread of the backups has not begun its work'))
+    tell({ type: 'madeLast', failure: work === undefined ? unbegun : await work.makeLast() })
+  }
   parent.on('message', (message: ToBackups) => {
     if (message.type === 'time') offset = message.time - real.clock.now()
-    else if (message.type === 'start') working = work(archive, message.node, message.isRestoring)
-    else {
-      stop.abort(new TroupeError('CLOSED', 'the node stops'))
-      // In a thread, `exit` ends only the thread.
-      void working.finally(() => process.exit())
-    }
+    else if (message.type === 'start') work = begin(archives, message.node, message.isRestoring)
+    else if (message.type === 'makeLast') lastMade = lastMade.then(makeLast)
+    else halt.abort(new TroupeError('CLOSED', 'the node stops'))
+    if (message.type !== 'stop') return
+    stop.abort(halt.signal.reason)
+    // In a thread, `exit` ends only the thread.
+    void Promise.resolve(work?.end()).finally(() => process.exit())
   })
   tell({ type: 'loaded' })
 }
 
-openArchive(settings, stop.signal).then(serve, (error: unknown) => tell({ type: 'loaded', failure: failureOf(error) }))
+Promise.all([openArchive(settings, halt.signal), openArchive(settings)]).then(serve, (error: unknown) =>
+  tell({ type: 'loaded', failure: failureOf(error) }),
+)

@@ -1,121 +1,27 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { lostValue } from '../../src/base/value/lost-value.ts'
 import { CATALOGUE } from '../../src/contract/convention/catalogue.ts'
-import { FirstStart } from '../../src/native/client/keeper/first-start.ts'
-import { BackupKeeper } from '../../src/native/client/keeper/keeper.ts'
-import type { Archive, BackupPorts, BackupState } from '../../src/native/client/keeper/ports.ts'
 import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
-import { Computer } from '../../src/testing/simulation/world/computer.ts'
-import { Scene, type SceneOptions } from './scene.ts'
+import { MemoryArchive } from '../memory-archive.ts'
+import {
+  backedUp,
+  begin,
+  driverOf,
+  EVERY_MS,
+  startKeeper,
+  successor,
+  TAKEOVER_MS,
+  things,
+  write,
+} from './keeper-scene.ts'
+import type { Scene } from './scene.ts'
 
-const things = defineMap<string>('things')
 const notes = defineMap('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
 const flags = defineMap<string>('flags', { consensus: 'paxos' })
-const EVERY_MS = 60_000
 const YEAR_MS = 365 * 86_400_000
-
-class MemoryArchive implements Archive {
-  readonly target = 'memory'
-  readonly files = new Map<string, Uint8Array>()
-  writes = 0
-  /** Runs before a file gets its name. */
-  beforeEnd = async (): Promise<void> => {}
-  /** Runs after the content of a file was read. */
-  afterReading = async (): Promise<void> => {}
-
-  get names(): readonly string[] {
-    return [...this.files.keys()].sort()
-  }
-
-  list = async () => Array.from(this.files, ([name, { length }]) => ({ name, bytes: length }))
-  remove = async (name: string) => void this.files.delete(name)
-  sweep = async () => {}
-
-  async *read({ name }: { readonly name: string }): AsyncGenerator<Uint8Array> {
-    yield this.files.get(name) ?? new Uint8Array()
-    await this.afterReading()
-  }
-
-  async write(name: string, chunks: AsyncIterable<Uint8Array>) {
-    this.writes++
-    const parts: Uint8Array[] = []
-    for await (const chunk of chunks) parts.push(chunk)
-    await this.beforeEnd()
-    const file = Buffer.concat(parts)
-    this.files.set(name, file)
-    return { name, bytes: file.length }
-  }
-}
-
-interface Keeper {
-  readonly computer: Computer
-  readonly driver: BackupPorts['driver']
-  state?: BackupState
-}
-
-const keepersOf = new WeakMap<Scene, Map<string, Keeper>>()
-
-async function begin(seed = 5, options: SceneOptions = {}, choosesRoles = false): Promise<Scene> {
-  const scene = Scene.unfounded({ shards: 2, seed, ...options })
-  onTestFinished(() => scene.close())
-  scene.cluster.settings = { choosesRoles }
-  keepersOf.set(scene, new Map())
-  await scene.pass(5000)
-  return scene
-}
-
-function startKeeper(scene: Scene, archive: Archive, { at = 0, aheadMs = 0, restores = false } = {}): Keeper {
-  const node = scene.cluster.nodes[at] as NodeId
-  const computer = new Computer(scene.cluster.queue, `backups-${node}`)
-  computer.stepWall(aheadMs)
-  const driver = scene.cluster.connect(computer, [node])
-  // All simulated clusters have the same names for their directories, and so the same identity.
-  driver.backups.identity = async () => scene.cluster.scenario.seed
-  const keeper: Keeper = { computer, driver, state: { isRestoring: restores } }
-  const keepers = keepersOf.get(scene)?.set(node, keeper)
-  // Simulated nodes answer no questions about their process.
-  const ask = async (other: string) => {
-    const state = keepers?.get(other)?.state
-    return state && { isOver: !state.isRestoring, failure: state.failure }
-  }
-  Object.assign(driver.nodes, { ask })
-  const ports: BackupPorts = {
-    clock: computer,
-    scheduler: computer,
-    node,
-    archive,
-    driver,
-    log: { add: () => {} },
-    signal: new AbortController().signal,
-    publish: (state) => Object.assign(keeper, { state }),
-  }
-  const started = restores ? new FirstStart(ports).run() : Promise.resolve()
-  void started.then(() => new BackupKeeper(ports, { everyMs: EVERY_MS, keep: 3 }).run())
-  return keeper
-}
-
-async function write(scene: Scene, value: string): Promise<void> {
-  await scene.settled(scene.application().troupe.map(things).set('key', value))
-}
-
-/** Starts a new cluster from the archive. */
-async function successor(archive: Archive, seed = 6) {
-  const scene = await begin(seed)
-  const keeper = startKeeper(scene, archive, { restores: true })
-  await scene.pass(5000)
-  return { scene, keeper, value: (await scene.settled(scene.application().troupe.map(things).get('key')))?.value }
-}
-
-async function backedUp() {
-  const [scene, archive] = [await begin(), new MemoryArchive()]
-  await write(scene, 'first')
-  const keeper = startKeeper(scene, archive)
-  await scene.pass(5000)
-  return { scene, archive, keeper }
-}
 
 test.each([0, YEAR_MS, -YEAR_MS])(
   'three nodes make one backup each interval if a clock is %d ms ahead',
@@ -208,7 +114,7 @@ test('each new cluster continues the history of the one before it', async () => 
     await scene.pass(EVERY_MS)
     expect(keeper.state?.failure).toBeUndefined()
   }
-  expect(archive.names.map((name) => Number.parseInt(name, 10))).toEqual([2, 3, 4])
+  expect(archive.numbers).toEqual([1, 2, 3, 4])
 })
 
 test('the restoration of an eventually consistent map waits for a member that is down, and does not fail', async () => {
@@ -219,8 +125,8 @@ test('the restoration of an eventually consistent map waits for a member that is
   const away = scene.cluster.nodes[2] as NodeId
   scene.cluster.crash(away)
   const keeper = startKeeper(scene, archive, { restores: true })
-  await scene.until(scene.now + 40_000, () => keeper.state?.failure !== undefined)
-  expect(keeper.state).toEqual({ isRestoring: true })
+  await scene.until(scene.now + TAKEOVER_MS + 40_000, () => keeper.state?.failure !== undefined)
+  expect(keeper.state).toEqual({ isRestoring: true, progress: expect.anything() })
   scene.cluster.restart(away)
   await scene.pass(30_000)
   expect((await scene.settled(scene.application().troupe.map(notes).get('key')))?.value).toBe('note')
@@ -235,28 +141,6 @@ test('a new cluster does not start empty if all backups are damaged', async () =
   })
 })
 
-test('a copy of a running cluster leaves the target to the original', async () => {
-  const { scene, archive, keeper } = await backedUp()
-  const copy = await successor(archive)
-  await scene.pass(EVERY_MS)
-  await copy.scene.pass(2 * EVERY_MS)
-  expect(archive.writes).toBe(2)
-  expect([keeper, copy.keeper].map(({ state }) => state?.failure?.code)).toEqual([undefined, 'WRONG_CLUSTER'])
-})
-
-test('two clusters that have both written keep their own backups, and no new cluster chooses between them', async () => {
-  const { scene, archive, keeper } = await backedUp()
-  const copy = await successor(archive)
-  for (let round = 0; round < 4; round++) for (const each of [copy.scene, scene]) await each.pass(EVERY_MS)
-  expect(archive.names).toHaveLength(6)
-  expect([keeper, copy.keeper].map(({ state }) => state?.failure?.code)).toEqual(['WRONG_CLUSTER', 'WRONG_CLUSTER'])
-  expect((await successor(archive, 7)).keeper.state).toMatchObject({ isRestoring: true, failure: { code: 'CONFLICT' } })
-})
-
-function driverOf({ cluster }: Scene) {
-  return cluster.connect(new Computer(cluster.queue, 'tool'), cluster.nodes)
-}
-
 /** Stores the value that a single node keeps after damage. */
 async function lose(scene: Scene, map: string, key: string): Promise<void> {
   await scene.settled(driverOf(scene).maps.set(map, key, lostValue(`the key '${key}'`), {}))
@@ -267,11 +151,11 @@ test('the last backup that has a damaged value stays until the key is set again'
   const [whole] = archive.names
   await lose(scene, 'things', 'key')
   await scene.pass(5 * EVERY_MS)
-  expect(archive.names.map((name) => Number.parseInt(name, 10))).toEqual([1, 4, 5, 6])
+  expect(archive.numbers).toEqual([1, 4, 5, 6])
   expect(keeper.state?.failure).toEqual({ code: 'DATA_DAMAGED', message: expect.stringMatching(`'key'.*${whole}`) })
   await write(scene, 'again')
   await scene.pass(EVERY_MS)
-  expect(archive.names.map((name) => Number.parseInt(name, 10))).toEqual([5, 6, 7])
+  expect(archive.numbers).toEqual([5, 6, 7])
   expect(keeper.state?.failure).toBeUndefined()
 })
 
@@ -312,9 +196,9 @@ test('a node that has checked the backup too slowly does not load it again under
   const scene = await begin(6)
   const resume = stall(archive, 1)
   const slow = startKeeper(scene, archive, { at: 1, restores: true })
-  await scene.pass(1000)
+  await scene.pass(TAKEOVER_MS)
   const first = startKeeper(scene, archive, { restores: true })
-  await scene.pass(5000)
+  await scene.pass(TAKEOVER_MS)
   expect(first.state?.isRestoring).toBe(false)
   const { locks } = driverOf(scene)
   const options = { permits: 1, of: 1, ttl: 60_000, lockDelay: 0, wait: false, value: new Uint8Array() } as const
@@ -334,7 +218,7 @@ test('a restoration ends although its node is lost for good, and a new replica t
   const fleet = new Fleet(scene.cluster)
   stall(archive, 2)
   const [lost, ...others] = [0, 1, 2].map((at) => startKeeper(scene, archive, { at, restores: true }))
-  await scene.pass(5000)
+  await scene.pass(TAKEOVER_MS)
   fleet.start()
   others.push(startKeeper(scene, archive, { at: 3, restores: true }))
   if (lost !== undefined) scene.cluster.abandon(lost.computer)
@@ -365,21 +249,6 @@ test.each([
   const next = await successor(archive)
   const note = await next.scene.settled(next.scene.application().troupe.map(notes).get('key'))
   expect([next.value === value, note?.value === value]).toEqual([true, true])
-})
-
-test('a copy from an older backup also lets the original write first', async () => {
-  const { scene, archive } = await backedUp()
-  const [oldest = new Uint8Array()] = archive.files.values()
-  const [name = ''] = archive.names
-  await scene.pass(4 * EVERY_MS)
-  archive.files.set(name, oldest)
-  const copy = await begin(6)
-  await copy.settled(driverOf(copy).backups.restore(() => archive.read({ name })))
-  const keeper = startKeeper(copy, archive, { aheadMs: scene.now - copy.now })
-  await copy.pass(EVERY_MS / 2)
-  await scene.pass(EVERY_MS)
-  await copy.pass(EVERY_MS)
-  expect([archive.writes, keeper.state?.failure?.code]).toEqual([6, 'WRONG_CLUSTER'])
 })
 
 test('a node that gets no answer about the lock reports no failed backup', async () => {

@@ -13,6 +13,8 @@ export interface BackupSettings {
   readonly keep: number
   /** Whether a new cluster restores the newest backup. */
   readonly restores: boolean
+  /** Whether the cluster only restores from the target, and never owns it or writes to it. */
+  readonly isCopy: boolean
   /** The file with the identities of `age`. */
   readonly key: string | undefined
   readonly recipients: readonly string[]
@@ -46,15 +48,15 @@ export function parseBackup(raw: unknown, name: string): BackupSettings {
   const everyMs = millisOf(every)
   if (!(everyMs >= SHORTEST_MS && everyMs <= LONGEST_MS))
     throw badArgument(part('every'), "a duration from '1s' to '30d', such as '15m'", every)
-  checkChoice(part('restore'), restore, ['automatic', 'manual'])
-  const restores = restore === 'automatic'
+  checkChoice(part('restore'), restore, ['automatic', 'copy', 'manual'])
+  const [restores, isCopy] = [restore !== 'manual', restore === 'copy']
   if (restores && recipients.length > 0 && key === undefined)
-    throw invalidArgument(`${part('restore=automatic')} cannot open encrypted backups without a key: add \`key=FILE\``)
+    throw invalidArgument(`${part(`restore=${restore}`)} cannot open encrypted backups without a key: add \`key=FILE\``)
   if (endpoint !== undefined && !(/^https?:\/\//.test(endpoint) && URL.canParse(endpoint)))
     throw badArgument(part('endpoint'), "a URL such as 'https://s3.example.org'", endpoint)
   if (region !== undefined && /[^\w-]/.test(region))
     throw badArgument(part('region'), "a name such as 'eu-west-1'", region)
-  return { target, everyMs, keep: countOf(query, everyMs, part), restores, key, recipients, endpoint, region }
+  return { target, everyMs, keep: countOf(query, everyMs, part), restores, isCopy, key, recipients, endpoint, region }
 }
 
 /** These errors do not show the value, because errors are logged. */

@@ -6,7 +6,7 @@ import { isTroupeError } from '../../base/error.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, ClusterStatus, GroupStatus, Migration } from '../../contract/contract.ts'
-import { RESTORING, UNFOUNDED } from '../../contract/model/backup.ts'
+import { restoringHealth, UNFOUNDED } from '../../contract/model/backup.ts'
 import { isServing } from '../../contract/model/status.ts'
 import type { WorkerProblems } from '../message/worker-problems.ts'
 
@@ -98,7 +98,11 @@ export class HealthChecks {
       barred,
     ])
     if (cluster.status === 'fulfilled' && cluster.value.backup?.isRestoring === true)
-      return { isReady: false, isWritable: false, reasons: [...obstaclesOf(cluster.value), RESTORING] }
+      return {
+        isReady: false,
+        isWritable: false,
+        reasons: [...obstaclesOf(cluster.value), restoringHealth(cluster.value.backup)],
+      }
     const bar = marked.status === 'fulfilled' ? marked.value : undefined
     const { ended, denied } = workerProblems.present()
     const failures = [cluster, engines, ...(engines.status === 'fulfilled' ? [needed] : [])].flatMap((answer) =>

@@ -461,7 +461,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none',
     variable: 'TROUPE_BACKUP',
     meaning:
-      'The folder or S3 address to which the cluster backs itself up, such as `s3://bucket/shop?every=1h&retention=7d`. Add `key=FILE` to encrypt, and `restore=automatic` to start a new cluster from the newest backup. Set it on all nodes.',
+      'The folder or S3 address to which the cluster backs itself up, such as `s3://bucket/shop?every=1h&retention=7d`. Add `key=FILE` to encrypt, and `restore=automatic` to start a new cluster from the newest backup. With `restore=copy`, the cluster starts from that backup too, but never writes to the target. Set it on all nodes.',
     cost: 'Each node runs one more thread, with 20 to 40 MB of memory. Writes wait for some milliseconds during each backup. S3 needs the package `@aws-sdk/client-s3`.',
     read: (raw, name) => parseBackup(raw, name),
   },

@@ -11,11 +11,30 @@ export interface BackupStatus {
   readonly everyMs: Millis
   /** Whether calls wait, because a new cluster looks for its newest backup, or restores it. */
   readonly isRestoring: boolean
+  /** How far the restore has come. Absent unless it runs. */
+  readonly progress?: {
+    /** The cluster waits until the target has no living owner. Then it reads the backup twice: to check it, and to load it. */
+    readonly step: 'waiting' | 'checking' | 'loading'
+    /** How much of the backup this step has read. */
+    readonly doneBytes: number
+    /** The size of the backup; 0 while the cluster waits. */
+    readonly totalBytes: number
+  }
+  /** Whether a node that stops with the only copy of some data makes a last backup. Undefined means no. */
+  readonly backsUpAtStop?: boolean
   /** The last good backup. It has all writes that are older than `ageMs`. Absent while the node knows of none. */
-  readonly last?: { readonly name: string; readonly bytes: number; readonly ageMs: Millis }
+  readonly last?: {
+    readonly name: string
+    readonly bytes: number
+    readonly ageMs: Millis
+    /** How long it took to make the backup. Absent if another cluster made it. */
+    readonly tookMs?: Millis
+  }
   /** Why the last attempt to back up or to restore has failed. Absent if it has succeeded. */
   readonly failure?: { readonly code: ErrorCode; readonly message: string }
 }
+
+export type RestoreProgress = NonNullable<BackupStatus['progress']>
 
 /** The age from which the last backup is too old. docs/observability/alerts.yml has the same rule. */
 export function lateAfter(everyMs: Millis): Millis {
@@ -23,14 +42,25 @@ export function lateAfter(everyMs: Millis): Millis {
 }
 
 /** The reason in health checks. They need no token, so it does not name the target. */
-export const RESTORING = 'RESTORING: the cluster has not restored its backup yet. See `troupe doctor`.'
+export function restoringHealth({ failure, progress }: BackupStatus): string {
+  const owned = 'another cluster owns the target of the backups. For a copy of its data, set `restore=copy`'
+  const usual = progress === undefined ? 'the cluster has not restored its backup yet' : describeProgress(progress)
+  return `RESTORING: ${failure?.code === 'WRONG_CLUSTER' ? owned : usual}. See \`troupe doctor\`.`
+}
+
+export function describeProgress({ step, doneBytes, totalBytes }: RestoreProgress): string {
+  if (step === 'waiting') return 'the restore waits to see whether the owner of the backups still runs'
+  const part = `${Math.floor((100 * doneBytes) / Math.max(1, totalBytes))}% of ${Math.ceil(totalBytes / 1e6)} MB`
+  return `the restore has ${step === 'checking' ? 'checked' : 'loaded'} ${part}`
+}
 
 /** Why a restoration has not begun. */
 export const UNFOUNDED = 'this node has no cluster yet: start the other nodes that `join` or `founders` names'
 
 /** Says why the calls of a new cluster wait. */
-export function restoringReason({ target, failure }: BackupStatus): string {
+export function restoringReason({ target, failure, progress }: BackupStatus): string {
+  const soFar = progress === undefined ? '' : ` (${describeProgress(progress)})`
   return failure === undefined
-    ? `the cluster serves once it has restored the newest backup in ${target}, or has found none`
+    ? `the cluster serves once it has restored the newest backup in ${target}, or has found none${soFar}`
     : `the cluster cannot restore its backup (${failure.code}): ${failure.message}. To start without it, set \`restore=manual\``
 }

@@ -2,6 +2,7 @@
 
 import { createHash, type Hash } from 'node:crypto'
 import { resolve } from 'node:path'
+import { Readable } from 'node:stream'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { type BackupSettings, isBucket } from '../../api/runtime/backup-option.ts'
 import { TroupeError } from '../../base/error.ts'
@@ -17,6 +18,8 @@ import { type Ask, PART_BYTES, type Store } from './store.ts'
 /** A request may take as long as the interval of the backups, within these bounds. */
 const [LEAST_TIMEOUT_MS, MOST_TIMEOUT_MS] = [10_000, 60_000]
 const READ_BYTES = 4 * 2 ** 20
+/** All notes have this size, so a read needs no list. */
+const NOTE_BYTES = 80
 
 /** Does not touch the target yet. Rejects if a key is invalid, or if the client of S3 is missing. */
 export async function openArchive(settings: BackupSettings, signal?: AbortSignal): Promise<Archive> {
@@ -32,6 +35,11 @@ export async function openArchive(settings: BackupSettings, signal?: AbortSignal
       keys === undefined
         ? writeChecked(store, name, chunks)
         : writeChecked(store, `${name}.age`, encrypted(chunks, keys)),
+    readNote: async (name) =>
+      Buffer.from(await store.read(name, 0, NOTE_BYTES))
+        .toString()
+        .trim(),
+    writeNote: (name, text) => store.write(name, Readable.from([Buffer.from(`${text.padEnd(NOTE_BYTES - 1)}\n`)])),
     remove: (name) => store.remove(name),
     // Some servers and logins cannot list unfinished uploads, which is no reason to make no backup.
     sweep: (isAbandoned) => store.sweep(isAbandoned).catch(() => {}),

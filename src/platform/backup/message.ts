@@ -9,6 +9,8 @@ export type ToBackups =
   | { readonly type: 'start'; readonly node: string; readonly isRestoring: boolean }
   /** The time of a majority of the clocks. */
   | { readonly type: 'time'; readonly time: WallMillis }
+  | { readonly type: 'halt' }
+  | { readonly type: 'makeLast' }
   | { readonly type: 'stop' }
 
 export type FromBackups =
@@ -16,4 +18,6 @@ export type FromBackups =
   | { readonly type: 'loaded'; readonly failure?: Failure }
   | { readonly type: 'connect'; readonly end: PortEnd }
   | { readonly type: 'state'; readonly state: BackupState }
+  /** Answers one `makeLast`, in their order. */
+  | { readonly type: 'madeLast'; readonly failure: Failure | undefined }
   | { readonly type: 'event'; readonly report: LogReport }

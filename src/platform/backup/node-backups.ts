@@ -11,7 +11,7 @@ import { TroupeError } from '../../base/error.ts'
 import { lazy } from '../../base/lazy.ts'
 import type { Millis } from '../../base/time.ts'
 import type { BackupStatus } from '../../contract/model/backup.ts'
-import { type BackupState, failureOf } from '../../native/client/keeper/ports.ts'
+import { type BackupState, type Failure, failureOf } from '../../native/client/keeper/ports.ts'
 import type { ClusterNode } from '../../native/engine/cluster/node/node.ts'
 import type { BackupPort } from '../../native/engine/cluster/node/shared/ports.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
@@ -28,12 +28,20 @@ const STARTED = 'started'
 const STOP_MS: Millis = 1000
 const MEASURE_MS: Millis = 1000
 const RESTART_MS: Millis = 10_000
+const NO_THREAD: Failure = { code: 'CLOSED', message: 'the thread of the backups has ended: see the log of this node' }
+const UNRESTORED: Failure = {
+  code: 'CONFLICT',
+  message: 'the cluster has not restored its backup yet, so it must not replace it: start the cluster again',
+}
 
 export class NodeBackups implements BackupPort {
   readonly #settings: BackupSettings
   readonly #log: Log
   readonly #dataDir: string | undefined
   readonly #channels = new WeakSet<Channel>()
+  /** The callers of `makeLast` that wait for the thread. */
+  readonly #waiting: ((failure: Failure | undefined) => void)[] = []
+  #isHalted = false
   #state: BackupState = { isRestoring: false }
   #stateAt: Millis = 0
   #node: ClusterNode | undefined
@@ -53,14 +61,16 @@ export class NodeBackups implements BackupPort {
   }
 
   get status(): BackupStatus {
-    const { target, everyMs } = this.#settings
+    const { target, everyMs, restores, isCopy } = this.#settings
     const { last } = this.#state
     const aged = last && { last: { ...last, ageMs: Math.round(last.ageMs + performance.now() - this.#stateAt) } }
-    return { target, everyMs, ...this.#state, ...aged }
+    const backsUpAtStop = !isCopy && (restores || this.#node?.settings.choosesRoles === true)
+    return { target, everyMs, ...(backsUpAtStop && { backsUpAtStop }), ...this.#state, ...aged }
   }
 
   get firstStart(): NodeAnswers['firstStart'] | undefined {
-    return this.#settings.restores ? { isOver: !this.isRestoring, failure: this.#state.failure } : undefined
+    const { failure, progress } = this.#state
+    return this.#settings.restores ? { isOver: !this.isRestoring, failure, progress } : undefined
   }
 
   owns(channel: Channel): boolean {
@@ -76,6 +86,7 @@ export class NodeBackups implements BackupPort {
       worker.on('error', (error) => failed(error))
       worker.on('exit', () => {
         this.#worker = undefined
+        for (const done of this.#waiting.splice(0)) done(NO_THREAD)
       })
       worker.on('message', (message: FromBackups) => {
         if (message.type !== 'loaded') return this.#received(message)
@@ -92,7 +103,23 @@ export class NodeBackups implements BackupPort {
     this.#node = node
     this.#state = { isRestoring: this.#settings.restores && !hasStarted }
     this.#begin()
-    this.#measure(meters)
+    if (!this.#settings.isCopy) this.#measure(meters)
+  }
+
+  halt(): void {
+    this.#isHalted = true
+    this.#tell({ type: 'halt' })
+  }
+
+  makeLast(done: (failure: Failure | undefined) => void): void {
+    this.halt()
+    if (this.#settings.isCopy) done(undefined)
+    else if (this.isRestoring) done(UNRESTORED)
+    else if (this.#worker === undefined || this.#stopped !== undefined) done(NO_THREAD)
+    else {
+      this.#waiting.push(done)
+      this.#tell({ type: 'makeLast' })
+    }
   }
 
   stop(): Promise<void> {
@@ -128,12 +155,14 @@ export class NodeBackups implements BackupPort {
   }
 
   #begin(): void {
+    if (this.#isHalted) this.halt()
     this.#tell({ type: 'start', node: this.#node?.settings.node ?? '', isRestoring: this.isRestoring })
   }
 
   #received(message: Exclude<FromBackups, { readonly type: 'loaded' }>): void {
     if (message.type === 'event') this.#log.add(message.report)
     else if (message.type === 'state') this.#adopt(message.state)
+    else if (message.type === 'madeLast') this.#waiting.shift()?.(message.failure)
     else {
       const channel = new PortChannel(message.end)
       this.#channels.add(channel)

@@ -113,7 +113,7 @@ export type NodeQuestion =
   | { readonly type: 'events'; readonly query: LogQuery }
   /** Asks for the size of the data in each group that the node leads. */
   | { readonly type: 'sizes' }
-  /** Asks whether a node still waits for the restoration of its new cluster. Only `restore=automatic` gives an answer. */
+  /** Asks whether a node still waits for the restoration of its new cluster. `restore=manual` gives no answer. */
   | { readonly type: 'firstStart' }
   /** Asks a node to keep these events of a program that has no node. */
   | { readonly type: 'report'; readonly events: readonly LogEvent[] }
@@ -137,6 +137,9 @@ export interface NodeAnswers {
   readonly firstStart: {
     readonly isOver: boolean
     readonly failure?: { readonly code: ErrorCode; readonly message: string } | undefined
+    readonly progress?:
+      | { readonly step: 'waiting' | 'checking' | 'loading'; readonly doneBytes: number; readonly totalBytes: number }
+      | undefined
   }
   readonly report: true
   readonly level: true

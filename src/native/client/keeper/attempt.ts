@@ -1,68 +1,79 @@
-/** One attempt to add a backup to the history, by the node that holds the lock. */
+/** One attempt to add a backup to the history. The record lets only one node at a time reserve a number. */
 
-import { TroupeError } from '../../../base/error.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import { BackupEncoder, TITLE } from '../backup/format.ts'
-import { historyOf, nameOf, readName, type StoredBackup } from './history.ts'
+import { type Listing, nameOf, ownerFileOf, readName, type StoredBackup } from './history.ts'
+import { OtherOwner, type Ownership } from './ownership.ts'
 import { type BackupPorts, type Failure, failureOf } from './ports.ts'
-import type { LastBackup, SharedRecord } from './record.ts'
+import type { BackupRecord, LastBackup, SharedRecord } from './record.ts'
+import { admit, conflictIn, expired, inheritance, owns, sparing } from './retention.ts'
+
+/** A node deletes only this soon after it has confirmed that its cluster owns the target. */
+const CONFIRMED_MS: Millis = 1000
 
 export class BackupAttempt {
   readonly #ports: BackupPorts
   readonly #record: SharedRecord
+  readonly #ownership: Ownership
   /** Names the keys and messages that this backup lacks, because a disk has damaged them. */
   #lost: readonly string[] = []
 
   /** @param ports their signal must also abort when the lock is lost */
-  constructor(ports: BackupPorts, record: SharedRecord) {
+  constructor(ports: BackupPorts, record: SharedRecord, ownership: Ownership) {
     this.#ports = ports
     this.#record = record
+    this.#ownership = ownership
   }
 
   /** Rejects if it has stored no backup. A restored cluster only takes its history over in its first attempt. */
   async run(keep: number): Promise<void> {
-    const { archive, node, clock, log } = this.#ports
-    const record = this.#record
-    const history = await historyOf(archive)
-    if (record.value.ancestor !== undefined) return this.#inherit(record.value.ancestor, history)
-    await this.#review(history)
-    const conflict = this.#conflictIn(history)
-    const number = Math.max(record.value.number, history[0]?.number ?? 0) + 1
-    await record.change({ number, worker: node, target: archive.target })
-    await archive.sweep((name) => this.#isAbandoned(name))
-    const [began, savedAt] = [clock.now(), clock.wallTime()]
-    const name = nameOf({ number, savedAt, cluster: record.value.cluster, isContested: conflict !== undefined })
-    const file = await archive.write(name, this.#chunks())
-    const whole = this.#lost.length === 0 ? file.name : (record.value.whole ?? history[0]?.name ?? '')
-    const finding = conflict ?? this.#loss(history.find((backup) => backup.name === whole))
-    const others = history.filter((backup) => backup.name !== whole)
-    const failure = await this.#prune(others, keep, conflict !== undefined).then(() => finding, failureOf)
-    const last = { ...file, savedAt, tookMs: clock.now() - began }
-    await record.change({ last, whole, failure, failures: 0, worker: undefined })
-    log.add({ level: 'debug', module: 'backup', code: 'BACKED_UP', message: `${archive.target} has got ${file.name}` })
-    if (failure !== undefined) this.#warn(failure)
+    const listing = await this.#claim()
+    if (this.#record.value.ancestor !== undefined) return this.#inherit(listing)
+    // A node that stops makes its last backup without the lock, and may still be writing.
+    const { kind, worker } = this.#record.value
+    const mayBeWriting = kind === 'last' && worker !== undefined
+    await this.#review(listing.history)
+    await this.#reserve(listing, 'scheduled')
+    if (!mayBeWriting) await this.#ports.archive.sweep((name) => this.#isAbandoned(name))
+    await this.#conclude(await this.#store(listing, keep))
   }
 
-  async #inherit(ancestor: number, history: readonly StoredBackup[]): Promise<void> {
-    const { inherited, number } = this.#record.value
-    const restored = history.find((backup) => backup.cluster === ancestor && backup.number === number)
-    // Strangers stay out of a history. So later backups are from successors of the ancestor, unless two clusters compete.
-    const later = history.filter((backup) => restored !== undefined && backup.number > number)
-    const successors = later.some(({ isContested }) => isContested) ? [] : later.map(({ cluster }) => cluster)
-    const continued = Array.from(new Set([ancestor, ...successors]), (cluster) => ({
-      cluster,
-      number: history.find((backup) => backup.cluster === cluster)?.number ?? 0,
-    }))
-    const remaining = inherited.filter((earlier) => history.some(({ cluster }) => cluster === earlier.cluster))
-    const last = asLast(restored)
-    await this.#record.change({
-      ancestor: undefined,
-      inherited: [...remaining, ...continued],
-      target: this.#ports.archive.target,
-      last: last && { ...last, behindMs: Math.max(0, (later[0] ?? last).savedAt - last.savedAt) },
-      failure: undefined,
-      failures: 0,
+  /** Like `run`, but it waits for no owner, and tidies less. Resolves with the conflict that would prevent a restore. */
+  async runLast(keep: number): Promise<Failure | undefined> {
+    const listing = await this.#claim((owner) => {
+      throw new OtherOwner(this.#ports.archive.target, owner)
     })
+    if (this.#record.value.ancestor !== undefined) await this.#inherit(listing)
+    await this.#reserve(listing, 'last')
+    const stored = await this.#store(listing, keep)
+    // The backup is safe, whether or not the record learns of it.
+    await this.#conclude(stored).catch(() => {})
+    return stored.failure?.code === 'WRONG_CLUSTER' ? stored.failure : undefined
+  }
+
+  async #claim(onWait: (owner: number) => void = () => {}): Promise<Listing> {
+    const { archive, signal } = this.#ports
+    const { value } = this.#record
+    try {
+      const options = { signal, onWait, admit: (listing: Listing) => admit(value, listing, archive.target) }
+      return await this.#ownership.claim(value.cluster, options)
+    } catch (error) {
+      // A restored cluster that runs beside the owner is a copy. It must not take over when the owner stops.
+      if (error instanceof OtherOwner && value.ancestor !== undefined)
+        await this.#record.change({ ancestor: undefined, inherited: [] })
+      // A cluster that may not write must not keep the target from one that may.
+      if (isTroupeError(error, 'WRONG_CLUSTER')) await this.#ownership.release(value.cluster)
+      throw error
+    }
+  }
+
+  async #inherit({ history }: Listing): Promise<void> {
+    const changes = inheritance(this.#record.value, history)
+    const last = asLast(history.find(({ name }) => name === changes.restored))
+    const { target } = this.#ports.archive
+    await this.#record.change({ ...changes, target, last, failure: undefined, failures: 0 })
   }
 
   /** Reports a backup that was cut off, and a last backup that has changed in the target. */
@@ -81,20 +92,43 @@ export class BackupAttempt {
       const message = `${last.name} is missing in ${target}: check that all nodes share this target, and that no other program deletes from it`
       this.#warn({ code: 'DATA_DAMAGED', message })
     }
-    await this.#record.change({ last: asLast(history.find((other) => other !== found && this.#record.owns(other))) })
+    const earlier = history.find((other) => other !== found && owns(this.#record.value, other))
+    await this.#record.change({ last: asLast(earlier) })
   }
 
-  /** A cluster that has written to the target goes on beside a stranger. Any other cluster must stay out: this throws. */
-  #conflictIn(history: readonly StoredBackup[]): Failure | undefined {
-    const stranger = history.find((backup) => !this.#record.owns(backup))
-    if (stranger === undefined) return undefined
-    const found = `${this.#ports.archive.target} has backups of another cluster, such as ${stranger.name}`
-    if (history.some(({ cluster }) => cluster === this.#record.value.cluster))
-      return { code: 'WRONG_CLUSTER', message: `${found}: give that cluster another target, and move its files there` }
-    throw new TroupeError(
-      'WRONG_CLUSTER',
-      `${found}, so this cluster writes none: give it a target of its own. If the other cluster is gone, restore its newest backup into an empty cluster, or move its files away`,
-    )
+  #reserve({ history }: Listing, kind: BackupRecord['kind']): Promise<void> {
+    const { archive, node } = this.#ports
+    const { value } = this.#record
+    // A cluster that does not know its own newest backup has lost data since then.
+    const forgotten = history.filter(({ cluster, number }) => cluster === value.cluster && number > value.number)
+    return this.#record.change({
+      number: Math.max(value.number, history[0]?.number ?? 0) + 1,
+      kind,
+      worker: node,
+      target: archive.target,
+      spared: sparing(value, history, forgotten.slice(0, 1)),
+    })
+  }
+
+  /** Writes the backup, and then deletes the expired ones. Resolves with the changes of the record. */
+  async #store(listing: Listing, keep: number): Promise<Partial<BackupRecord>> {
+    const { archive, clock, log } = this.#ports
+    const { value } = this.#record
+    const { history } = listing
+    const conflict = conflictIn(value, listing, archive.target)
+    const [began, savedAt] = [clock.now(), clock.wallTime()]
+    const name = nameOf({ number: value.number, savedAt, cluster: value.cluster, isContested: conflict !== undefined })
+    const file = await archive.write(name, this.#chunks())
+    log.add({ level: 'debug', module: 'backup', code: 'BACKED_UP', message: `${archive.target} has got ${file.name}` })
+    const whole = this.#lost.length === 0 ? file.name : (value.whole ?? history[0]?.name ?? '')
+    const obstacle = conflict ?? (await this.#prune(expired({ ...value, whole }, history, keep - 1)).catch(failureOf))
+    const failure = obstacle ?? this.#loss(history.find((backup) => backup.name === whole))
+    return { last: { ...file, savedAt, tookMs: clock.now() - began }, whole, failure }
+  }
+
+  async #conclude(changes: Partial<BackupRecord>): Promise<void> {
+    await this.#record.change({ ...changes, failures: 0, worker: undefined })
+    if (changes.failure !== undefined) this.#warn(changes.failure)
   }
 
   #loss(whole: StoredBackup | undefined): Failure | undefined {
@@ -108,13 +142,13 @@ export class BackupAttempt {
   #isAbandoned(name: string): boolean {
     const { cluster, inherited, number } = this.#record.value
     const begun = readName(name)
-    if (begun === undefined) return false
+    if (begun === undefined) return inherited.some((earlier) => ownerFileOf(earlier.cluster) === name)
     if (begun.cluster === cluster) return begun.number < number
     return inherited.some((earlier) => earlier.cluster === begun.cluster)
   }
 
   async *#chunks(): AsyncGenerator<Uint8Array> {
-    const { driver, archive, signal } = this.#ports
+    const { driver, signal } = this.#ports
     const { members } = await driver.status({ signal })
     const without = members.filter((member) => !isServing(member)).map(({ node }) => node)
     const encoder = new BackupEncoder()
@@ -123,15 +157,32 @@ export class BackupAttempt {
       if (block.type === 'ending') this.#lost = block.lost ?? []
       yield encoder.encode(block)
     }
-    // Another cluster may have come first meanwhile.
-    this.#conflictIn(await historyOf(archive))
+    // The cluster may have lost the target meanwhile, and the file does not have its name yet.
+    await this.#confirm()
   }
 
-  /** Deletes the oldest backups. In a conflict, the inherited ones stay, because their cluster may still run. */
-  async #prune(before: readonly StoredBackup[], keep: number, isContested: boolean): Promise<void> {
-    const { archive, signal } = this.#ports
-    const own = before.filter(({ cluster }) => !isContested || cluster === this.#record.value.cluster)
-    for (const { name } of own.slice(keep - 1).reverse()) if (!signal.aborted) await archive.remove(name)
+  /** Deletes backups, unless it finds a conflict. Resolves with that conflict. */
+  async #prune(backups: readonly StoredBackup[]): Promise<Failure | undefined> {
+    const { archive, clock, signal } = this.#ports
+    let confirmedAt = Number.NEGATIVE_INFINITY
+    for (const { name } of backups) {
+      if (clock.now() - confirmedAt > CONFIRMED_MS) {
+        const conflict = await this.#confirm()
+        if (conflict !== undefined) return conflict
+        confirmedAt = clock.now()
+      }
+      if (!signal.aborted) await archive.remove(name)
+    }
+    return undefined
+  }
+
+  /** Rejects unless the cluster still owns the target. Resolves with a conflict that has come up. */
+  async #confirm(): Promise<Failure | undefined> {
+    const { value } = this.#record
+    const { target } = this.#ports.archive
+    const listing = await this.#ownership.confirm(value.cluster)
+    admit(value, listing, target)
+    return conflictIn(value, listing, target)
   }
 
   #warn(failure: Failure): Failure {

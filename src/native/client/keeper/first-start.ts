@@ -8,21 +8,29 @@ import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { ignoreConflict, isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
-import { historyOf, refuseContested, type StoredBackup } from './history.ts'
+import { describeProgress, type RestoreProgress } from '../../../contract/model/backup.ts'
+import { type Listing, listingOf, refuseContested, type StoredBackup } from './history.ts'
+import { OtherOwner, type Ownership } from './ownership.ts'
 import { type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
 import { SharedRecord } from './record.ts'
 
 const POLL_MS: Millis = 100
 const ANSWER_MS: Millis = 2000
+const LOG_MS: Millis = 5000
 const RETRIES: Pauses = { firstMs: 1000, longestMs: 15_000 }
 
 export class FirstStart {
   readonly #ports: BackupPorts
+  readonly #ownership: Ownership | undefined
   /** How often the present attempt has begun to read its backup. The first reading checks it, and the second loads it. */
   #readings = 0
+  #failure: Failure | undefined
+  #logged = { step: '', at: 0 }
 
-  constructor(ports: BackupPorts) {
+  /** @param ownership undefined for a copy, which never owns the target */
+  constructor(ports: BackupPorts, ownership: Ownership | undefined) {
     this.#ports = ports
+    this.#ownership = ownership
   }
 
   /** Resolves when the node may serve, or when the signal has aborted. */
@@ -35,6 +43,8 @@ export class FirstStart {
       } catch (error) {
         if (!signal.aborted && !isTroupeError(error, 'FENCED')) this.#report(failureOf(error))
         this.#readings = 0
+        // The restore must follow the end of the owner soon.
+        if (error instanceof OtherOwner) failures = 0
         await pauseUnlessAborted(this.#ports, pauseLength(RETRIES, failures++), signal)
       }
     }
@@ -50,7 +60,7 @@ export class FirstStart {
     if (answers.some((answer) => answer?.isOver)) return true
     const first = answers.findIndex((answer) => answer !== undefined)
     if (first >= 0 && names[first] !== self) {
-      this.#publish(answers[first]?.failure)
+      this.#publish(answers[first]?.failure, answers[first]?.progress)
       return false
     }
     const content = await driver.backups.content({ signal }).catch((error: unknown) => {
@@ -63,13 +73,29 @@ export class FirstStart {
   }
 
   async #restoreNewest(cluster: number, content: 'nothing' | 'part'): Promise<void> {
-    const { archive } = this.#ports
-    const history = await historyOf(archive)
+    const { archive, signal } = this.#ports
+    const onWait = (): void => this.#advance({ step: 'waiting', doneBytes: 0, totalBytes: 0 }, this.#failure)
+    const { history, owners } = await (this.#ownership?.vacancy(cluster, { signal, onWait }) ?? listingOf(archive))
     const isOwn = history.length === 0 || history.some((backup) => backup.cluster === cluster)
     if (content === 'nothing' && isOwn) return
-    for (const [at, backup] of history.entries()) {
-      refuseContested(history.slice(at), archive.target)
-      if (await this.#tryToRestore(backup)) return
+    const admit = (listing: Listing): void => {
+      if (listing.history[0]?.name !== history[0]?.name)
+        throw new TroupeError('FENCED', `${archive.target} has got a newer backup, so the restore begins again`)
+      refuseContested(listing, archive.target)
+    }
+    let endRenewals: (() => void) | undefined
+    // The claim follows the check, so a cluster that cannot read the backup leaves the target as it is.
+    const claim = async (): Promise<void> => {
+      await this.#ownership?.claim(cluster, { signal, admit })
+      endRenewals ??= this.#ownership?.keep(cluster)
+    }
+    try {
+      for (const [at, backup] of history.entries()) {
+        refuseContested({ history: history.slice(at), owners: at === 0 ? owners : [] }, archive.target)
+        if (await this.#tryToRestore(backup, claim)) return
+      }
+    } finally {
+      endRenewals?.()
     }
     throw new TroupeError('DATA_DAMAGED', `${archive.target} has no undamaged backup: copy a good one there`)
   }
@@ -79,17 +105,18 @@ export class FirstStart {
     const { driver, archive, signal } = this.#ports
     const { ancestor, number, failures } = await new SharedRecord(driver).read({ signal })
     if (ancestor === undefined || failures > 0) return
-    const restored = (await historyOf(archive)).find((one) => one.cluster === ancestor && one.number === number)
+    const { history } = await listingOf(archive)
+    const restored = history.find((one) => one.cluster === ancestor && one.number === number)
     if (restored !== undefined) await this.#tryToRestore(restored).catch(ignoreConflict)
   }
 
   /** Resolves with false if the backup is damaged. No other error leads to an older backup, which would lose writes. */
-  async #tryToRestore(backup: StoredBackup): Promise<boolean> {
+  async #tryToRestore(backup: StoredBackup, afterCheck?: () => Promise<void>): Promise<boolean> {
     const { driver, archive, signal, log } = this.#ports
     const name = `${backup.name} in ${archive.target}`
     this.#readings = 0
     try {
-      await driver.backups.restore(() => this.#read(backup), { signal })
+      await driver.backups.restore(() => this.#read(backup, afterCheck), { signal })
     } catch (error) {
       if (this.#readings > 1 || !isTroupeError(error, 'DATA_DAMAGED', 'INVALID_ARGUMENT')) throw error
       const message = `${name} is cut off or damaged, so the cluster tries the backup before it: check that storage`
@@ -100,15 +127,28 @@ export class FirstStart {
     return true
   }
 
-  async *#read(backup: StoredBackup): AsyncGenerator<Uint8Array> {
-    this.#readings++
+  async *#read(backup: StoredBackup, afterCheck?: () => Promise<void>): AsyncGenerator<Uint8Array> {
+    const step = ++this.#readings === 1 ? 'checking' : 'loading'
+    let doneBytes = 0
     for await (const chunk of this.#ports.archive.read(backup)) {
-      this.#publish(undefined)
+      this.#advance({ step, doneBytes, totalBytes: backup.bytes }, undefined)
       yield chunk
+      doneBytes += chunk.length
     }
+    if (step === 'checking') await afterCheck?.()
+  }
+
+  #advance(progress: RestoreProgress, failure: Failure | undefined): void {
+    const { clock, log } = this.#ports
+    const { step, at } = this.#logged
+    this.#publish(failure, progress)
+    if (progress.step === step && (step === 'waiting' || clock.now() - at < LOG_MS)) return
+    this.#logged = { step: progress.step, at: clock.now() }
+    log.add({ level: 'info', module: 'backup', code: 'RESTORING', message: describeProgress(progress) })
   }
 
   #report({ code, message }: Failure): void {
+    if (code === 'WRONG_CLUSTER' && message === this.#failure?.message) return
     this.#ports.log.add({
       level: 'error',
       module: 'backup',
@@ -119,7 +159,8 @@ export class FirstStart {
     if (this.#readings < 2 || !WAITS.includes(code)) this.#publish({ code, message })
   }
 
-  #publish(failure: Failure | undefined): void {
-    this.#ports.publish({ isRestoring: true, ...defined({ failure }) })
+  #publish(failure: Failure | undefined, progress?: RestoreProgress): void {
+    this.#failure = failure
+    this.#ports.publish({ isRestoring: true, ...defined({ failure, progress }) })
   }
 }

@@ -17,13 +17,22 @@ export interface BackupName {
 
 export type StoredBackup = BackupName & StoredFile
 
+/** The files in a target. */
+export interface Listing {
+  /** The backups, the newest first. */
+  readonly history: readonly StoredBackup[]
+  /** The clusters that have a record of ownership. */
+  readonly owners: readonly number[]
+}
+
+const OWNER = /^[\da-f]{8}\.owner$/
 const NAME = /^(\d{8,15})-(\d{8}T\d{6}Z)-([\da-f]{8})(-contested)?\.backup(?:\.age)?$/
 
 export function nameOf({ number, savedAt, cluster, isContested }: BackupName): string {
   const time = dateAt(savedAt)
     .toISOString()
     .replaceAll(/[-:]|\.\d+/g, '')
-  const parts = [String(number).padStart(8, '0'), time, cluster.toString(16).padStart(8, '0')]
+  const parts = [String(number).padStart(8, '0'), time, hexOf(cluster)]
   return `${parts.join('-')}${isContested ? '-contested' : ''}.backup`
 }
 
@@ -40,21 +49,41 @@ export function readName(name: string): BackupName | undefined {
   }
 }
 
-/** Lists the backups, the newest first. */
-export async function historyOf(archive: Archive): Promise<readonly StoredBackup[]> {
-  const backups = (await archive.list()).flatMap((file) => {
+/** The name of the record by which a cluster claims a target. */
+export function ownerFileOf(cluster: number): string {
+  return `${hexOf(cluster)}.owner`
+}
+
+export async function listingOf(archive: Archive): Promise<Listing> {
+  const files = await archive.list()
+  const backups = files.flatMap((file) => {
     const facts = readName(file.name)
     return facts === undefined ? [] : [{ ...file, ...facts }]
   })
-  return backups.sort((one, other) => other.number - one.number)
+  const owners = files.filter(({ name, bytes }) => OWNER.test(name) && bytes > 0)
+  return {
+    history: backups.sort((one, other) => other.number - one.number),
+    owners: owners.map(({ name }) => Number.parseInt(name, 16)),
+  }
 }
 
-/** Throws if two clusters wrote the newest backups, because only a person knows which of them has the real data. */
-export function refuseContested([newest, second]: readonly StoredBackup[], target: string): void {
+/** Whether a cluster with a record has outlived a successor's start: it has backups, but the newest is another's. */
+export function hasReturned(cluster: number, history: readonly StoredBackup[]): boolean {
+  return history.findIndex((backup) => backup.cluster === cluster) > 0
+}
+
+/** Throws if two clusters have continued the history, because only a person knows which of them has the real data. */
+export function refuseContested({ history, owners }: Listing, target: string): void {
+  const [newest, second] = history
   if (newest === undefined) return
-  if (!newest.isContested && (second?.number !== newest.number || second.cluster === newest.cluster)) return
+  const hasTwin = second?.number === newest.number && second.cluster !== newest.cluster
+  if (!newest.isContested && !hasTwin && !owners.some((owner) => hasReturned(owner, history))) return
   throw new TroupeError(
     'CONFLICT',
     `two clusters have written to ${target}, so ${newest.name} may be from the wrong one: give the name of the right backup to \`troupe restore\``,
   )
+}
+
+function hexOf(cluster: number): string {
+  return cluster.toString(16).padStart(8, '0')
 }

@@ -1,4 +1,7 @@
-/** Runs on each node, and makes the backups that are due. See docs/decisions/0097-backups-are-a-numbered-history.md. */
+/**
+ * Runs on each node. It makes the backups that are due, and keeps the cluster the owner of its target.
+ * See docs/decisions/0097-backups-are-a-numbered-history.md.
+ */
 
 import { defined } from '../../../base/argument.ts'
 import { isTroupeError } from '../../../base/error.ts'
@@ -7,8 +10,11 @@ import { ValueCodec } from '../../../base/value/codec.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { BackupAttempt } from './attempt.ts'
+import type { Listing } from './history.ts'
+import { LEASE_MS, type Ownership, RENEW_MS } from './ownership.ts'
 import { type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
 import { SharedRecord } from './record.ts'
+import { admit } from './retention.ts'
 import { BackupSchedule } from './schedule.ts'
 
 export interface BackupPlan {
@@ -23,14 +29,18 @@ const LOCK = { permits: 1, of: 1, ttl: 10_000, lockDelay: 0, wait: false } as co
 export class BackupKeeper {
   readonly #ports: BackupPorts
   readonly #plan: BackupPlan
+  readonly #ownership: Ownership
   readonly #record: SharedRecord
   readonly #schedule: BackupSchedule
   /** A failure that the record does not have, because the cluster takes no writes. */
   #ownFailure: Failure | undefined
+  /** Why this node cannot renew the lease on the target. */
+  #leaseFailure: Failure | undefined
   /** After its failure, a node lets the others try first, because the fault may be its own. */
   #restsUntil: Millis = Number.NEGATIVE_INFINITY
 
-  constructor(ports: BackupPorts, plan: BackupPlan) {
+  constructor(ports: BackupPorts, plan: BackupPlan, ownership: Ownership) {
+    this.#ownership = ownership
     this.#ports = ports
     this.#plan = plan
     this.#record = new SharedRecord(ports.driver)
@@ -39,6 +49,34 @@ export class BackupKeeper {
 
   /** Resolves when the signal has aborted. */
   async run(): Promise<void> {
+    await Promise.all([this.#own(), this.#backUp()])
+  }
+
+  async #own(): Promise<void> {
+    const { archive, clock, driver, log, signal } = this.#ports
+    const record = new SharedRecord(driver)
+    for (let ownedAt = clock.now(); !signal.aborted; ) {
+      const nextAt = clock.now() + RENEW_MS
+      // Only a cluster that answers reads is alive. A node that has outlived the data must not keep a successor out.
+      const value = await record.read({ signal, timeout: RENEW_MS }).catch(() => undefined)
+      try {
+        if (value !== undefined && !(await this.#ownership.renew(value.cluster, signal))) {
+          const options = { signal, admit: (listing: Listing) => admit(value, listing, archive.target) }
+          await this.#ownership.claim(value.cluster, options)
+        }
+        ownedAt = clock.now()
+        this.#leaseFailure = undefined
+      } catch (error) {
+        if (!signal.aborted && (isTroupeError(error, 'WRONG_CLUSTER') || clock.now() - ownedAt > LEASE_MS)) {
+          if (this.#leaseFailure === undefined) log.add({ level: 'error', module: 'backup', ...failureOf(error) })
+          this.#leaseFailure = failureOf(error)
+        }
+      }
+      await pauseUnlessAborted(this.#ports, Math.max(nextAt - clock.now(), DUE_POLL_MS), signal)
+    }
+  }
+
+  async #backUp(): Promise<void> {
     const { signal, clock } = this.#ports
     while (!signal.aborted) {
       // A cluster that answers no reads has findings of its own.
@@ -59,8 +97,10 @@ export class BackupKeeper {
     const { value } = this.#record
     this.#schedule.note(value)
     if (this.#schedule.leftMs > 0) this.#ownFailure = undefined
-    const last = value.last && { name: value.last.name, bytes: value.last.bytes, ageMs: this.#schedule.ageMs }
-    this.#ports.publish({ isRestoring: false, ...defined({ last, failure: this.#ownFailure ?? value.failure }) })
+    const took = defined({ tookMs: value.last?.tookMs && Math.round(value.last.tookMs) })
+    const last = value.last && { name: value.last.name, bytes: value.last.bytes, ageMs: this.#schedule.ageMs, ...took }
+    const failure = this.#ownFailure ?? value.failure ?? this.#leaseFailure
+    this.#ports.publish({ isRestoring: false, ...defined({ last, failure }) })
   }
 
   async #tryToWork(): Promise<void> {
@@ -88,7 +128,8 @@ export class BackupKeeper {
   async #work(signal: AbortSignal): Promise<void> {
     const record = this.#record
     try {
-      await new BackupAttempt({ ...this.#ports, signal }, record).run(this.#plan.keep)
+      await new BackupAttempt({ ...this.#ports, signal }, record, this.#ownership).run(this.#plan.keep)
+      this.#leaseFailure = undefined
       this.#publish()
     } catch (error) {
       if (this.#ports.signal.aborted) return record.change({ worker: undefined })

@@ -19,12 +19,16 @@ export interface Archive {
   read(file: StoredFile): AsyncIterable<Uint8Array>
   /** Stores a file whole or not at all, and reads it back. The name of an encrypted file gets `.age` added. */
   write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<StoredFile>
+  /** Reads a file of `writeNote`. Rejects if it is missing. */
+  readNote(name: string): Promise<string>
+  /** Replaces a file with one short line, which is neither encrypted nor read back. */
+  writeNote(name: string, text: string): Promise<void>
   remove(name: string): Promise<void>
   /** Removes what the unfinished writes of some files have left. */
   sweep(isAbandoned: (name: string) => boolean): Promise<void>
 }
 
-export type BackupState = Omit<BackupStatus, 'target' | 'everyMs'>
+export type BackupState = Omit<BackupStatus, 'target' | 'everyMs' | 'backsUpAtStop'>
 export type Failure = NonNullable<BackupStatus['failure']>
 
 export interface BackupPorts extends TimePorts {

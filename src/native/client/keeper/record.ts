@@ -16,18 +16,24 @@ export interface LastBackup extends StoredFile {
   readonly savedAt: WallMillis
   /** The age of the backup when the record got it. Absent if it was found in the target. */
   readonly tookMs?: Millis
-  /** By how much the newest backup in the target was younger, when a cluster restored this one. */
-  readonly behindMs?: Millis
 }
 
 export interface BackupRecord {
   readonly cluster: number
   /** The number of the last backup that was begun. */
   readonly number: number
+  /** Why that backup was begun. `last`: the cluster stopped in order, and so lost nothing. Version 0.4.0 does not say. */
+  readonly kind?: 'scheduled' | 'last' | undefined
   /** The clusters that this one continues, each with the number of its last backup before that. */
   readonly inherited: readonly Pick<BackupName, 'cluster' | 'number'>[]
   /** The cluster whose backup was restored, until it is in `inherited`. */
   readonly ancestor?: number | undefined
+  /** The name of the backup that this cluster was restored from. */
+  readonly restored?: string | undefined
+  /** The names of the last backups from before each loss. */
+  readonly spared?: readonly string[] | undefined
+  /** The backups up to this number may belong to a cluster that still runs. */
+  readonly sparedUpTo?: number | undefined
   /** The target of the last attempt. */
   readonly target?: string
   /** The node that has begun a backup, and has not ended it. */
@@ -57,9 +63,10 @@ export class SharedRecord {
     const cluster = await this.#driver.backups.identity(options)
     const found = await this.#driver.maps.get(CATALOGUE, KEY, options)
     const stored = found.value && !isLost(found.value) ? (this.#codec.decode(found.value) as BackupRecord) : undefined
-    const { number = 0, inherited = [], whole, cluster: ancestor } = stored ?? {}
+    const { number = 0, inherited = [], kind, spared, sparedUpTo, whole, cluster: ancestor } = stored ?? {}
+    const heritage = { number, inherited, kind, spared, sparedUpTo, whole, ancestor }
     this.#revision = found.value === undefined ? 0n : found.revision
-    this.value = stored?.cluster === cluster ? stored : { cluster, number, inherited, whole, ancestor, failures: 0 }
+    this.value = stored?.cluster === cluster ? stored : { cluster, ...heritage, failures: 0 }
     return this.value
   }
 
@@ -71,11 +78,5 @@ export class SharedRecord {
     })
     this.#revision = written.revision
     this.value = value
-  }
-
-  /** Whether a backup is in the history of this cluster. */
-  owns(backup: BackupName): boolean {
-    if (backup.cluster === this.value.cluster) return true
-    return this.value.inherited.some(({ cluster, number }) => backup.cluster === cluster && backup.number <= number)
   }
 }

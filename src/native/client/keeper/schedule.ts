@@ -5,7 +5,6 @@
 
 import { pauseLength } from '../../../base/backoff.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
-import { lateAfter } from '../../../contract/model/backup.ts'
 import type { BackupRecord, LastBackup } from './record.ts'
 
 const AT_ONCE: Millis = Number.NEGATIVE_INFINITY
@@ -51,13 +50,11 @@ export class BackupSchedule {
     this.#knownAt = now
   }
 
-  #appeared({ savedAt, tookMs, behindMs = 0 }: LastBackup, now: Millis): void {
+  #appeared({ savedAt, tookMs }: LastBackup, now: Millis): void {
     const byClock = this.#clock.wallTime() - savedAt
     const oldest = tookMs === undefined ? Number.POSITIVE_INFINITY : tookMs + now - this.#knownAt
     this.#savedAt = now - Math.min(Math.max(byClock, tookMs ?? 0), oldest)
     if (this.#known === undefined && byClock < -MOST_SKEW_MS) this.#dueAt = AT_ONCE
-    else if (tookMs !== undefined) this.#dueAt = this.#savedAt + this.#everyMs
-    // A restored cluster waits, so that the old one writes first if it still runs, and keeps its target.
-    else this.#dueAt = Math.min(now + this.#everyMs, this.#savedAt + behindMs + lateAfter(this.#everyMs))
+    else this.#dueAt = this.#savedAt + this.#everyMs
   }
 }

@@ -1,15 +1,18 @@
-/** Finds backups that fail or are late, and a restoration that programs wait for. */
+/** Finds backups that fail, are late or are too slow for a stop, and a restoration that programs wait for. */
 
 import type { ClusterStatus } from '../../../contract/contract.ts'
 import { lateAfter, restoringReason, UNFOUNDED } from '../../../contract/model/backup.ts'
 import type { Problem } from '../schema/answer/cluster.ts'
+
+/** Platforms kill a process this long after they have asked it to stop. */
+const STOP_MS = 5000
 
 export function backupProblems({
   backup,
   members,
 }: Pick<ClusterStatus, 'backup' | 'members'>): readonly Omit<Problem, 'since'>[] {
   if (backup === undefined) return []
-  const { isRestoring, failure, last, everyMs, target } = backup
+  const { isRestoring, failure, last, everyMs, target, backsUpAtStop } = backup
   if (isRestoring)
     return [
       {
@@ -22,7 +25,16 @@ export function backupProblems({
     return [
       { code: 'BACKUP_FAILED', severity: 'error', message: `The backups report ${failure.code}: ${failure.message}.` },
     ]
-  if (last === undefined || last.ageMs <= lateAfter(everyMs)) return []
-  const message = `The last good backup is older than two intervals. Check the speed of ${target}, or raise \`every\`.`
-  return [{ code: 'BACKUP_LATE', severity: 'warning', message }]
+  const { ageMs = 0, tookMs = 0 } = last ?? {}
+  const found: Omit<Problem, 'since'>[] = []
+  if (ageMs > lateAfter(everyMs)) {
+    const message = `The last good backup is older than two intervals. Check the speed of ${target}, or raise \`every\`.`
+    found.push({ code: 'BACKUP_LATE', severity: 'warning', message })
+  }
+  if (backsUpAtStop === true && tookMs > STOP_MS) {
+    const took = `The last backup took ${Math.ceil(tookMs / 1000)} s, but a stop may have only ${STOP_MS / 1000} s.`
+    const message = `${took} If all replicas stop and lose their disks, the writes since the last backup are lost. Keep a replica running, use lasting disks, or allow a longer stop.`
+    found.push({ code: 'BACKUP_SLOW', severity: 'warning', message })
+  }
+  return found
 }

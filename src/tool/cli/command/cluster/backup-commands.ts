@@ -20,7 +20,7 @@ import { memberNames } from '../../client/dataset.ts'
 import type { BackupClient } from '../../line/clients.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { progressReporter } from '../../line/progress.ts'
+import { progressReporter, type Report } from '../../line/progress.ts'
 import { closing, type Result, type Results } from '../../line/result.ts'
 import { columns } from '../../terminal/layout.ts'
 import { size } from '../../terminal/text.ts'
@@ -160,10 +160,21 @@ async function* restoreFile(line: CommandLine, terminal: Terminal): AsyncGenerat
   const { openSource } = await import('./backup-source.ts')
   const file = await openSource(line)
   try {
-    if (line.has('dry-run')) yield describe(await checkBackup(file.read))
+    if (line.has('dry-run'))
+      yield describe(await checkBackup(() => checkedWith(progressReporter(terminal, REPORT_MS), file)))
     else yield* load(file, line, terminal)
   } finally {
     await file.close()
+  }
+}
+
+/** Reads the backup for its check, and shows how far that has come. */
+async function* checkedWith(report: Report, { read, bytes: total }: BackupSource): AsyncGenerator<Uint8Array> {
+  let done = 0
+  for await (const chunk of read()) {
+    done += chunk.length
+    report(`${size(done)} of ${size(total)} checked`, { done, total })
+    yield chunk
   }
 }
 
@@ -174,7 +185,9 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
     const total = file.bytes
     const onProgress = (done: number): void => report(`${size(done)} of ${size(total)} restored`, { done, total })
     const options = { ...callOptions(line), pausesQueues, onProgress }
-    const { isRepeated, ...restored } = await backups.restore(file.read, options)
+    let readings = 0
+    const read = (): AsyncIterable<Uint8Array> => (readings++ === 0 ? checkedWith(report, file) : file.read())
+    const { isRepeated, ...restored } = await backups.restore(read, options)
     if (isRepeated) terminal.printError('troupe: this backup was restored before: nothing was changed')
     else if (pausesQueues) await correctPauses(driver, callOptions(line))
     return describe(restored)

@@ -4,7 +4,7 @@ import { open, stat } from 'node:fs/promises'
 import { type BackupSettings, isBucket, parseBackup, refuseSecrets } from '../../../../api/runtime/backup-option.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import type { OpenBackup } from '../../../../native/client/backup/check.ts'
-import { historyOf, refuseContested } from '../../../../native/client/keeper/history.ts'
+import { listingOf, refuseContested } from '../../../../native/client/keeper/history.ts'
 import { openArchive } from '../../../../platform/backup/archive.ts'
 import { decrypted, loadKeys } from '../../../../platform/backup/encryption.ts'
 import type { CommandLine } from '../../line/command-line.ts'
@@ -44,9 +44,9 @@ async function openFile(name: string, key: string | undefined, line: CommandLine
 async function openStored(settings: BackupSettings): Promise<BackupSource> {
   const [, target = settings.target, name] = /^(s3:\/\/.+)\/([^/]+\.backup(?:\.age)?)$/.exec(settings.target) ?? []
   const archive = await openArchive({ ...settings, target })
-  const history = name === undefined ? await historyOf(archive) : []
-  refuseContested(history, target)
-  const file = name === undefined ? history[0] : (await archive.list()).find((stored) => stored.name === name)
+  const listing = name === undefined ? await listingOf(archive) : { history: [], owners: [] }
+  refuseContested(listing, target)
+  const file = name === undefined ? listing.history[0] : (await archive.list()).find((stored) => stored.name === name)
   if (file === undefined)
     throw new TroupeError(
       'NOT_FOUND',

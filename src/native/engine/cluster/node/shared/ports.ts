@@ -61,6 +61,13 @@ export interface BackupPort {
   /** Whether only this client may use the data. */
   readonly isRestoring: boolean
   owns(channel: Channel): boolean
+  /** Gives up the scheduled backups, a running attempt or restore, the lock and the renewals of this node, for good. */
+  halt(): void
+  /**
+   * Halts, makes a backup that begins after this call, and releases the target. This client must still be able to read
+   * and to write. `done` gets no failure if a new cluster can restore that backup.
+   */
+  makeLast(done: (failure: BackupStatus['failure']) => void): void
 }
 
 /** Stores the bytes of the manifest. `replace` is atomic. */
