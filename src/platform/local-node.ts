@@ -11,6 +11,7 @@ import { isStoppedHost, type Reached, reachNode } from './engine/sharing.ts'
 import { startThreadedEngine } from './engine/threaded-engine.ts'
 import type { ProcessLog } from './log/process-log.ts'
 import { startRenewerThread } from './renewer/thread-renewer.ts'
+import { stopOfProcess } from './system/stop.ts'
 import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
 
 /** A node that this program runs. */
@@ -88,7 +89,7 @@ export class LocalNode {
   }
 
   async drain(timeout: Millis): Promise<void> {
-    await this.own?.engine.drain(timeout)
+    if ((await this.own?.engine.drain(timeout)) === false) stopOfProcess().isUnsaved = true
   }
 
   async close(): Promise<void> {

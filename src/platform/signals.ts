@@ -8,24 +8,24 @@ import { badArgument, checkFunction } from '../base/argument.ts'
 import { checkedDuration, type Duration } from '../base/duration.ts'
 import { DEFAULT_DRAIN_MS, LONGEST_TIMER_MS, type Millis } from '../base/time.ts'
 import { processWide } from './system/process-wide.ts'
+import { STOP_NOTICE_MS, signalCounter, stopOfProcess } from './system/stop.ts'
 
 /** Options of `handleSignals`. */
 export interface SignalOptions {
   /** The time for the whole shutdown; default `'25s'`, which fits the 30 s that supervisors usually allow. */
   readonly timeout?: Duration
   /**
-   * How long health checks fail before anything else happens, so that load balancers send no more requests. Default
-   * `'5s'`, or nothing if nobody has asked for the health within the last minute. At most a quarter of `timeout`.
+   * How long health checks fail before `before` is called, so that load balancers send no more requests. Default
+   * `'2s'`, or nothing if nobody has asked for the health within the last minute. At most a quarter of `timeout`.
    */
   readonly notice?: Duration
   /**
-   * A function that is called after this notice, while the Troupe still works, and awaited for at most half of
+   * A function that is called after this notice, while the Troupe still takes calls, and awaited for at most half of
    * `timeout`: close a server here whose requests use the Troupe.
    */
   readonly before?: () => unknown
 }
 
-const NOTICE_MS: Millis = 5_000
 /** The extra time for closing the Troupe. After it, a process that hangs is ended. */
 const CLOSE_MS: Millis = 5_000
 /** The exit codes of signals: 128 plus the signal's number, as in shells. */
@@ -35,9 +35,10 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGBREAK'] as const
 
 /**
  * Shuts the process down in an orderly way. On `SIGTERM`, `SIGINT` (Ctrl-C), `SIGBREAK` (Windows) or pm2's message
- * `'shutdown'` the process lets health checks fail, calls `before`, drains and closes the Troupe, then exits with code
- * 0. A second signal exits at once, with 128 plus the signal's number. If closing hangs, or `before` fails, the process
- * exits with code 1. After several calls, the process exits when all their Troupes have closed. A Fastify application
+ * `'shutdown'` health checks fail, workers take no more jobs, and the node hands over its votes. The process then calls
+ * `before`, drains and closes the Troupe, and exits with code 0. Signals within a second count as one. A later one exits
+ * at once, with 128 plus the signal's number. The code is 1 if closing hangs, if `before` fails, or if the node needs a
+ * last backup and gets none. After several calls, the process exits when all their Troupes have closed. A Fastify application
  * with `troupePlugin` closes before its Troupe drains.
  *
  * @returns a function that removes the handlers
@@ -47,7 +48,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGBREAK'] as const
  * handleSignals(troupe, { before: () => new Promise((done) => server.close(done)) })
  */
 export function handleSignals(troupe: Pick<Troupe, 'retire' | 'drain'>, options: SignalOptions = {}): () => void {
-  const { timeout = DEFAULT_DRAIN_MS, before = () => undefined, notice = NOTICE_MS } = options
+  const { timeout = DEFAULT_DRAIN_MS, before = () => undefined, notice = STOP_NOTICE_MS } = options
   if (typeof troupe?.drain !== 'function') throw badArgument('troupe', 'the result of `await open()`', troupe)
   const timeoutMs = checkedDuration('timeout', timeout)
   checkFunction('before', before)
@@ -78,7 +79,7 @@ interface Shutdown {
 /** Listens for all Troupes of the process, which ends only when each of them has shut down. */
 class SignalHandlers {
   readonly #shutdowns = new Set<Shutdown>()
-  #isEnding = false
+  readonly #count = signalCounter()
 
   add(shutdown: Shutdown): () => void {
     if (this.#shutdowns.size === 0) this.#listen()
@@ -103,13 +104,16 @@ class SignalHandlers {
   }
 
   readonly #end = (ending: Ending): void => {
-    if (this.#isEnding) process.exit(EXIT_CODES[ending])
-    this.#isEnding = true
+    const signal = this.#count()
+    if (signal === 'second') process.exit(EXIT_CODES[ending])
+    if (signal === 'repeated') return
     const shutdowns = [...this.#shutdowns]
     const longest = Math.max(...shutdowns.map(({ timeout }) => timeout))
     setTimeout(() => process.exit(1), Math.min(longest + CLOSE_MS, LONGEST_TIMER_MS)).unref()
     void Promise.allSettled(shutdowns.map(({ run }) => run())).then((results) =>
-      results.every(({ status }) => status === 'fulfilled') ? process.exit() : process.exit(1),
+      results.every(({ status }) => status === 'fulfilled') && !stopOfProcess().isUnsaved
+        ? process.exit()
+        : process.exit(1),
     )
   }
 }
@@ -120,7 +124,7 @@ async function shutDown(
 ): Promise<void> {
   const end = performance.now() + timeout
   const left = (): Millis => Math.max(0, end - performance.now())
-  await troupe.retire({ notice })
+  await troupe.retire({ notice, timeout })
   try {
     await Promise.race([before(), sleep(Math.min(timeout / 2, LONGEST_TIMER_MS), undefined, { ref: false })])
   } finally {

@@ -3,7 +3,9 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import type { NodeId } from '../../src/base/identity.ts'
+import type { ClusterStatus } from '../../src/contract/contract.ts'
 import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
+import { findProblems } from '../../src/tool/server/diagnosis/problems.ts'
 import { Scene } from './scene.ts'
 
 const USERS = defineMap<string>('users')
@@ -11,6 +13,9 @@ const FLAGS = defineMap<string>('flags', { consensus: 'paxos' })
 const NOTES = defineMap<string>('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
 const KEYS = Array.from({ length: 40 }, (_, at) => `user-${at}`)
 const [N1, N2, N3, N4, N5] = ['n1', 'n2', 'n3', 'n4', 'n5'] as [NodeId, NodeId, NodeId, NodeId, NodeId]
+
+const doctor = (status: ClusterStatus | undefined) =>
+  status === undefined ? ['no status'] : findProblems({ status, events: [], queues: [] }).map(({ message }) => message)
 
 /** Starts three nodes or one, writes keys, and grows to `count` nodes. */
 async function begin(roles: string, count: number, copies = 3) {
@@ -23,7 +28,10 @@ async function begin(roles: string, count: number, copies = 3) {
   const status = () => cluster.status(cluster.nodes[0] ?? N1)
   const helpers = {
     members: () => status()?.members.map(({ node, role }) => (role === undefined ? node : `${node} ${role}`)),
-    places: () => status()?.groups.map(({ replicas }) => replicas.join()),
+    places: () =>
+      status()
+        ?.groups.slice(1)
+        .map(({ replicas }) => replicas.toSorted().join()),
     rest: async (timeoutMs = 60_000) => {
       const end = scene.now + timeoutMs
       do await scene.pass(2000)
@@ -139,7 +147,7 @@ describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
     const { scene, troupe, stop, rest, problems } = await begin(roles, 5)
     await scene.settled(troupe.cluster.changeMoves({ action: 'pause' }))
     await stop(N1)
-    expect(await stop(N2)).toBeGreaterThan(19_000)
+    expect(await stop(N2)).toBeLessThan(3000)
     expect(scene.events.flatMap((event) => (event.type === 'stop' ? event.step : []))).toEqual(['copies', 'votes'])
     expect(await problems()).toEqual([])
     await scene.settled(troupe.cluster.changeMoves({ action: 'resume' }))
@@ -155,11 +163,52 @@ describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
   })
 })
 
-test('further nodes are spares without shards, and a plan says that another one would move nothing', async () => {
-  const { scene, cluster, troupe, members, problems } = await begin('automatic', 5)
-  expect(members()).toEqual([N1, N2, N3, 'n4 spare', 'n5 spare'])
-  expect(cluster.roster.site(N4).running?.node.groups.size).toBe(1)
-  expect((await scene.settled(troupe.cluster.moves({ adding: ['n6'] }))).moves).toEqual([])
+test('the three newest nodes keep copies without a vote, and a further one is a spare without shards', async () => {
+  const { scene, cluster, troupe, start, rest, members, problems } = await begin('automatic', 4)
+  for (const _ of [5, 6, 7]) await start()
+  await rest()
+  expect(members()).toEqual([N1, N2, N3, 'n4 spare', 'n5 standby', 'n6 standby', 'n7 standby'])
+  expect([N4, N5].map((node) => cluster.roster.site(node).running?.node.groups.size)).toEqual([1, 7])
+  const { moves } = await scene.settled(troupe.cluster.moves({ adding: ['n8'] }))
+  expect(moves).toMatchObject(Array.from({ length: 6 }, () => ({ from: [], to: ['n8'] })))
+  expect(await problems()).toEqual([])
+})
+
+test('new replicas are ready only with their copies, so all old ones can stop at once, and then report no problem', async () => {
+  const { scene, cluster, start, stop, slowCopies, problems } = await begin('automatic', 3)
+  await slowCopies()
+  for (const _ of [4, 5, 6]) await start()
+  expect(await stop(N1, N2, N3)).toBeLessThan(2000)
+  expect(scene.events.filter(({ type }) => type === 'last-backup')).toEqual([])
+  expect(await problems()).toEqual([])
+  expect(doctor(cluster.status(N4))).toEqual([])
+})
+
+test('replicas that stop before a new one has the data say so, and doctor then names the shards and the backup', async () => {
+  const { scene, cluster, fleet, stop, slowCopies } = await begin('automatic', 3)
+  await slowCopies()
+  await scene.settled(scene.application().troupe.cluster.changeMoves({ action: 'pause' }))
+  fleet.start()
+  await scene.pass(3000)
+  await stop(N1, N2, N3)
+  expect(scene.events).toContainEqual(expect.objectContaining({ type: 'last-backup', failure: expect.any(String) }))
+  await scene.pass(3000)
+  expect(doctor(cluster.status(N4))[0]).toMatch(/^NO_QUORUM shard (meta, )?0 to 5: .* restore .* has any shard/)
+})
+
+test('after the loss of all voters, doctor names the copy of the stand-by', async () => {
+  const { scene, cluster, fleet } = await begin('automatic', 4)
+  for (const node of [N1, N2, N3]) fleet.kill(node)
+  await scene.pass(3000)
+  expect(doctor(cluster.status(N4))[0]).toMatch(/Start n1, n2, n3 .* `troupe recover`: the copies on n4 /)
+})
+
+test('a stand-by takes the vote of a crashed node at once, so another node may crash seconds later', async () => {
+  const { scene, fleet, problems } = await begin('automatic', 5)
+  for (const node of [N1, N2, N3]) {
+    fleet.kill(node)
+    await scene.pass(4000)
+  }
   expect(await problems()).toEqual([])
 })
 
@@ -189,7 +238,7 @@ test('a node that was cut off until a spare took its place joins again, and brin
   expect(members()).toEqual([N1, N2, N4])
   scene.split([N3], false)
   await rest()
-  expect(members()).toEqual([N1, N2, 'n3 spare', N4])
+  expect(members()).toEqual([N1, N2, 'n3 standby', N4])
   expect(await problems()).toEqual([])
   for (const { map } of [troupe, beside].map((one) => ({ map: one.map(NOTES) })))
     expect(await scene.settled(Promise.all([map.get('written'), map.get('deleted')]))).toMatchObject([
@@ -251,8 +300,10 @@ test.each(['new', 'the same'])(
 )
 
 test('each node says in its receipts that a write has one copy, until the others have the data', async () => {
-  const { scene, cluster, stop, rest, slowCopies } = await begin('automatic', 6)
+  const { scene, cluster, fleet, stop, rest, slowCopies } = await begin('automatic', 3)
   await slowCopies()
+  for (const _ of [4, 5, 6]) fleet.start()
+  await scene.pass(2000)
   await stop(N1)
   await stop(N2)
   const maps = cluster.nodes.map((node) => scene.application([node]).troupe.map(USERS))

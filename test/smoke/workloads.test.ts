@@ -17,6 +17,7 @@ const COSTLY: readonly WorkloadName[] = [
   'conversion',
   'migration',
   'unattended',
+  'platform',
 ]
 
 // Leave out the workload `workflows`, whose shortest run takes seconds.

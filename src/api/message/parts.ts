@@ -30,6 +30,8 @@ export interface SchemaMismatch {
 
 /** A component that works in the background until the Troupe drains or closes. */
 export interface Working {
+  /** Whether it takes the application's own messages, and not those of entities and workflows. Default: false. */
+  readonly takesJobs?: boolean
   drain(options: { readonly timeout: Millis }): Promise<unknown>
   close(): Promise<void>
 }

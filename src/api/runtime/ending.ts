@@ -41,6 +41,7 @@ export class Ending {
   readonly #closing = new AbortController()
   readonly #ports: EndingPorts
   readonly #running: () => Running
+  readonly #draining = new Map<Working, Promise<unknown>>()
   #drained: Promise<void> | undefined
   #closed: Promise<void> | undefined
 
@@ -57,6 +58,16 @@ export class Ending {
 
   get closed(): AbortSignal {
     return this.#closing.signal
+  }
+
+  /** Drains the application's workers. Entities and workflows go on, because requests that still run may need them. */
+  refuseJobs(timeout: Millis): void {
+    for (const worker of [...this.workers]) if (worker.takesJobs === true) this.#drainOnce(worker, timeout)
+  }
+
+  #drainOnce(worker: Working, timeout: Millis): void {
+    if (this.#draining.has(worker)) return
+    this.#draining.set(worker, Promise.allSettled([worker.drain({ timeout: Math.min(timeout, LONGEST_MS) })]))
   }
 
   async drain(timeout: Millis): Promise<void> {
@@ -97,9 +108,12 @@ export class Ending {
     this.#ports.announceStop?.(timeout)
     const end = clock.now() + timeout
     const left = (): Millis => Math.max(0, end - clock.now())
-    const handled = [...this.workers].map((worker) => worker.drain({ timeout: Math.min(timeout, LONGEST_MS) }))
+    const begun = [...this.#draining.values()]
+    for (const worker of [...this.workers]) this.#drainOnce(worker, timeout)
     this.end(closing())
-    await Promise.allSettled(handled)
+    // Workers that have begun earlier may have got a longer time.
+    await Promise.all([...this.#draining.values()].slice(begun.length))
+    if (begun.length > 0) await waitAtMost(this.#ports, left(), Promise.all(begun))
     const { actors } = this.#running()
     if (actors !== undefined) await stopActors(actors.program, left())
     await waitAtMost(this.#ports, left(), Promise.all([this.#ports.unfinished.settled(), driver.settled()]))

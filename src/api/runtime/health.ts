@@ -31,6 +31,8 @@ export interface Health {
 export interface RetireOptions {
   /** How long load balancers may take to notice that the program ends. Default `'5s'`. */
   readonly notice?: Duration
+  /** The time for the whole stop. With it, workers and consumer groups take no more messages. Default: they go on. */
+  readonly timeout?: Duration
 }
 
 export interface WriteProblem {
@@ -41,7 +43,7 @@ export interface WriteProblem {
 
 /** The most names of shards or nodes that a message lists. It gives the number of the others. */
 const MOST_NAMES = 5
-const RETIRE_OPTIONS: ReadonlySet<string> = new Set(['notice'])
+const RETIRE_OPTIONS: ReadonlySet<string> = new Set(['notice', 'timeout'])
 const NOTICE_MS: Millis = 5_000
 /** How long a health check may take. */
 const TIMEOUT_MS: Millis = 2_000
@@ -63,8 +65,8 @@ export interface HealthPorts extends TimePorts {
   readonly hasStatusOfBroker?: boolean | undefined
   readonly migration: Migration | undefined
   readonly problems: WorkerProblems
-  /** Lets the health checks of the HTTP server fail. Returns whether somebody uses these checks. */
-  retire(): boolean
+  /** Begins the stop, and lets the health checks of the HTTP server fail. Returns whether somebody uses these checks. */
+  retire(timeout: Millis | undefined): boolean
 }
 
 export class HealthChecks {
@@ -103,6 +105,8 @@ export class HealthChecks {
         isWritable: false,
         reasons: [...obstaclesOf(cluster.value), restoringHealth(cluster.value.backup)],
       }
+    if (cluster.status === 'fulfilled' && cluster.value.rival?.prevails === true)
+      return { isReady: false, isWritable: false, reasons: [`WRONG_CLUSTER: ${describeRival(cluster.value.rival)}`] }
     const bar = marked.status === 'fulfilled' ? marked.value : undefined
     const { ended, denied } = workerProblems.present()
     const failures = [cluster, engines, ...(engines.status === 'fulfilled' ? [needed] : [])].flatMap((answer) =>
@@ -126,10 +130,11 @@ export class HealthChecks {
 
   async retire(options: RetireOptions): Promise<void> {
     refuseUnknownOptions('troupe.retire', options, RETIRE_OPTIONS)
-    const { notice = NOTICE_MS } = options
+    const { notice = NOTICE_MS, timeout } = options
     const noticeMs = checkedDuration('notice', notice)
+    const timeoutMs = timeout === undefined ? undefined : checkedDuration('timeout', timeout)
     this.#isRetired = true
-    const isProbed = this.#ports.retire() || this.#ports.clock.now() - this.#askedAt < PROBED_MS
+    const isProbed = this.#ports.retire(timeoutMs) || this.#ports.clock.now() - this.#askedAt < PROBED_MS
     if (isProbed) await pause(this.#ports, noticeMs)
   }
 }
@@ -174,6 +179,13 @@ function obstaclesOf(status: ClusterStatus): readonly string[] {
     : writeProblems(status).map(({ message }) => message)
 }
 
+export function describeRival({ node, address, prevails }: NonNullable<ClusterStatus['rival']>): string {
+  const found = `${node} at ${address} belongs to another cluster of the same name`
+  return prevails
+    ? `${found}, which is older. So this cluster is not ready: export the writes that only it has, and start its nodes again with empty directories.`
+    : `${found}. Export the writes that only that cluster has, and start its nodes again with empty directories.`
+}
+
 function barReason({ state, other }: Bar): string {
   if (state === 'moved') return `MIGRATED: the data has moved to ${other}. Start the program with that engine.`
   return `OVERLOADED: \`troupe migrate\` is moving the data ${state === 'frozen' ? 'to' : 'here from'} ${other}.`
@@ -191,9 +203,8 @@ export function writeProblems(status: ClusterStatus): readonly WriteProblem[] {
 function diskProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
   const full = members.filter(({ isDiskFull }) => isDiskFull === true).map(({ node }) => node)
   const roomy = members.filter((member) => isServing(member) && member.isDiskFull !== true).map(({ node }) => node)
-  const standby = members.filter(({ role }) => role === 'standby').map(({ node }) => node)
-  const isRefusing = ({ replicas }: GroupStatus): boolean => {
-    const voters = replicas.filter((node) => !standby.includes(node))
+  const isRefusing = (group: GroupStatus): boolean => {
+    const voters = votersOf(group, members)
     return (
       voters.some((node) => full.includes(node)) &&
       voters.filter((node) => roomy.includes(node)).length * 2 <= voters.length
@@ -204,25 +215,39 @@ function diskProblems({ members, groups }: ClusterStatus): readonly WriteProblem
 }
 
 /** The problems that stop all calls of a shard. */
-export function shardProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
-  const down = new Set(members.filter((member) => !isServing(member)).map(({ node }) => node))
-  const standby = new Set(members.filter(({ role }) => role === 'standby').map(({ node }) => node))
-  const hasQuorum = ({ replicas }: GroupStatus): boolean => {
-    const voters = replicas.filter((node) => !standby.has(node))
-    return replicas.length === 0 || voters.filter((node) => !down.has(node)).length * 2 > voters.length
-  }
-  const lost = groups.filter((group) => !hasQuorum(group))
-  const leaderless = groups.filter((group) => hasQuorum(group) && group.leader === undefined)
+export function shardProblems(status: ClusterStatus): readonly WriteProblem[] {
+  const { groups } = status
+  const lost = withoutMajority(status)
+  const leaderless = groups.filter((group) => !lost.includes(group) && group.leader === undefined)
   const failed = groups.filter(({ failure }) => failure !== undefined)
   return [
     ...problem(
       lost,
       'NO_QUORUM',
-      `a majority of the replicas is out of reach: start ${namesOf([...down])}. If disks are lost, run \`troupe recover\``,
+      `a majority of the replicas is out of reach: start ${namesOf(missingVoters(status, lost))}. If disks are lost, run \`troupe recover\``,
     ),
     ...problem(leaderless, 'NO_LEADER', 'a new leader is being elected. If this lasts, look at the logs of the nodes'),
     ...problem(failed, 'SHARD_FAILED', 'the replica on this node has stopped. Report its `failure` in the status'),
   ]
+}
+
+/** The roles say who should vote. They decide only if the status of an earlier version does not name the voters. */
+function votersOf({ voters, replicas }: GroupStatus, members: ClusterStatus['members']): readonly string[] {
+  return voters ?? replicas.filter((name) => !members.some(({ node, role }) => node === name && role === 'standby'))
+}
+
+export function missingVoters({ members }: ClusterStatus, groups: readonly GroupStatus[]): readonly string[] {
+  const voters = new Set(groups.flatMap((group) => votersOf(group, members)))
+  return members.flatMap((member) => (voters.has(member.node) && !isServing(member) ? member.node : []))
+}
+
+export function withoutMajority(status: ClusterStatus): readonly GroupStatus[] {
+  return status.groups.filter(
+    (group) =>
+      group.survivors !== undefined ||
+      (group.replicas.length > 0 &&
+        2 * missingVoters(status, [group]).length >= votersOf(group, status.members).length),
+  )
 }
 
 export function namesOf(names: readonly string[]): string {

@@ -181,9 +181,10 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       pingNeeded: parts.driver.pingNeeded,
       hasStatusOfBroker: parts.driver.hasStatusOfBroker,
       migration: driver.migration,
-      retire: () => {
+      retire: (timeout) => {
         // A platform starts the next replica during the notice. That one must not count on this node.
-        parts.announceStop?.(Number.POSITIVE_INFINITY)
+        parts.announceStop?.(timeout ?? Number.POSITIVE_INFINITY)
+        if (timeout !== undefined) this.#ending.refuseJobs(timeout)
         return parts.retire?.() ?? false
       },
     })

@@ -390,7 +390,7 @@ export interface Troupe extends DeprecatedCalls {
 
   /**
    * Lets health checks fail, while everything else still works, so that load balancers send no more requests.
-   * `handleSignals` calls this first. Resolves after `notice`, or at once if nobody has asked for the
+   * `handleSignals` calls this first, with a `timeout`, which also stops the workers. Resolves after `notice`, or at once if nobody has asked for the
    * health within the last minute. Default `notice`: 5,000.
    */
   retire(options?: RetireOptions): Promise<void>

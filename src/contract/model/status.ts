@@ -39,8 +39,13 @@ export interface ClusterStatus {
    * without nodes, and from nodes of earlier versions.
    */
   readonly accepts?: Acceptance
-  /** Whether the answering node is new, and a shard still lacks its second copy. Undefined means no. */
+  /** Whether the answering node still copies or loads the data that makes it ready. Undefined means no. */
   readonly awaitsCopy?: boolean
+  /**
+   * Set while the answering node meets a `node` of another cluster with the same name. If `prevails`, that cluster is
+   * older and serves, so this one is not ready.
+   */
+  readonly rival?: { readonly node: string; readonly address: string; readonly prevails: boolean }
   /** The zones whose loss would stop a part of the cluster. Undefined if no node has a zone. */
   readonly criticalZones?: readonly CriticalZone[]
   /** The backups that the cluster makes by itself. Undefined if the answering node lacks the option `backup`. */
@@ -91,10 +96,12 @@ export interface MemberStatus {
   /** How many times the node has started; 0 if the answering node has not heard from it. */
   readonly generation: number
   /**
-   * `'spare'`: the node is to keep no shard, and forwards calls. `'standby'`: it is away, and has no vote until it
-   * is back. Undefined for a node with data and a vote.
+   * `'spare'`: the node is to keep no shard, and forwards calls. `'standby'`: it keeps the data without a vote, as
+   * a reserve or while it is away. Undefined for a node with data and a vote.
    */
   readonly role?: 'spare' | 'standby'
+  /** Whether the node has announced a graceful stop, and has not started again. Undefined means no. */
+  readonly isStopped?: boolean
   /** Whether the node leaves the cluster, as soon as other nodes have its data. Undefined means no. */
   readonly isLeaving?: boolean
   /** Whether the disk of the node is full, so that it leaves new data to the other nodes. Undefined means no. */
@@ -123,6 +130,10 @@ export interface GroupStatus {
   readonly term: number
   /** The nodes that hold a replica of the group. */
   readonly replicas: readonly string[]
+  /** The nodes that vote at present. Undefined if these are the `replicas`, and from nodes of earlier versions. */
+  readonly voters?: readonly string[]
+  /** Set while the group has no majority: the nodes that are up, and have its data. */
+  readonly survivors?: readonly string[]
   /**
    * The nodes that still have to give up their vote, and those that still have to get one. A node reports this only
    * while replicas of the group are moving, and only if it has one of them.

@@ -144,7 +144,7 @@ class Lifecycle {
   }
 
   async onModuleDestroy(): Promise<void> {
-    await this.#troupe.retire({ notice: 0 })
+    await this.#troupe.retire({ notice: 0, timeout: this.#left() })
   }
 
   /** Closes the server before NestJS would, so that the workers end before other modules close their connections. */

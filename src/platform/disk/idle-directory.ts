@@ -1,6 +1,5 @@
 /** Opens the data directory of a stopped node, to examine or repair it. */
 
-import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { hostname, userInfo } from 'node:os'
 import { setTimeout } from 'node:timers/promises'
@@ -43,9 +42,4 @@ export function currentOperator(): { readonly user: string; readonly host: strin
     // A container may run under a user id that has no name.
     return { user: String(process.getuid?.() ?? 'unknown'), host: hostname() }
   }
-}
-
-/** A new random name for a data directory. */
-export function newDirectoryName(): string {
-  return randomBytes(16).toString('hex')
 }

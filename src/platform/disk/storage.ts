@@ -26,6 +26,7 @@ import { Reserve } from '../../native/engine/host/reserve.ts'
 import { MemorySnapshots } from '../../native/engine/host/snapshot/memory-snapshots.ts'
 import { SnapshotFiles } from '../../native/engine/host/snapshot/snapshot-files.ts'
 import type { ColdStore } from '../../native/engine/records/cold-store.ts'
+import { directoryName } from '../../native/engine/wire/member.ts'
 import { RealClock } from '../system/clock.ts'
 import { randomSeed } from '../system/random.ts'
 import { type Invitation, watchLock } from './directory-lock.ts'
@@ -118,7 +119,7 @@ function memoryStorage({ cluster, node }: StorageSettings): Storage {
     identity: {
       node: node ?? randomNodeName(),
       cluster,
-      directory: randomName(16),
+      directory: newDirectoryName(),
       generation: 1,
       starts: [newStart()],
     },
@@ -157,7 +158,7 @@ async function diskStorage(
   } else manifest.read(report)
   const scheduler = { defer: (task: () => void) => void setImmediate(task) }
   const cold = new ColdFiles(disk, { clock: new RealClock(), scheduler })
-  const directory = await directoryName(small, found !== undefined, report)
+  const directory = await storedName(small, found !== undefined, report)
   const start = newStart()
   const identity = { ...(await claimDirectory(small, { cluster: settings.cluster, node }, start)), directory }
   const snapshots = new SnapshotFiles(reserve.diskFor('snapshots'), cold)
@@ -213,10 +214,10 @@ function logOptionsOf(
  * Returns the random name of the data directory. The name is written before the directory is claimed, so a claimed
  * directory without a name is damaged.
  */
-async function directoryName(disk: Disk, isClaimed: boolean, report: ReportRepair): Promise<string> {
+async function storedName(disk: Disk, isClaimed: boolean, report: ReportRepair): Promise<string> {
   const file = nameFile(disk)
   const stored = file.read(isClaimed, report)
-  const name = stored ?? new TextEncoder().encode(randomName(16))
+  const name = stored ?? new TextEncoder().encode(newDirectoryName())
   if (stored === undefined || !file.isWhole) await toPromise((done) => file.replace(name, done))
   return new TextDecoder().decode(name)
 }
@@ -224,6 +225,10 @@ async function directoryName(disk: Disk, isClaimed: boolean, report: ReportRepai
 /** Returns a random number that no other start of the node has. */
 function newStart(): number {
   return 1 + randomSeed()
+}
+
+export function newDirectoryName(): string {
+  return directoryName(randomName(16), Date.now())
 }
 
 function randomNodeName(): NodeId {

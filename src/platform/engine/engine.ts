@@ -22,8 +22,11 @@ export interface Engine {
   runRenewer?(port: MessagePort): void
   /** Lets the cluster prepare for the stop of this node within `timeout` milliseconds. The node goes on serving. */
   announceStop(timeout: Millis): void
-  /** Waits until the stop costs no majority, and transfers leaderships. Takes at most `timeout` milliseconds. */
-  drain(timeout: Millis): Promise<void>
+  /**
+   * Waits until the stop costs no majority, and transfers leaderships. Takes at most `timeout` milliseconds. Resolves with
+   * false if the node leaves the only copy of data behind without a last backup.
+   */
+  drain(timeout: Millis): Promise<boolean>
   close(): Promise<void>
   /** Aborts with the error when the engine stops by itself, because its disk failed or it found a contradiction. */
   readonly failed: AbortSignal

@@ -96,6 +96,7 @@ function reportOf(event: NodeEvent, self: string): LogReport {
     case 'dismissed':
     case 'roles':
     case 'stop':
+    case 'last-backup':
       return reportOfMembers(event, self)
     case 'registers-copied':
       return reportOfCopy(event)
@@ -166,17 +167,24 @@ function reportOfJoining(event: Extract<NodeEvent, { type: 'joining' | 'unfounde
 }
 
 const STEPS_OF_STOP = {
-  copies: 'It waits until other members have the data, or these return',
+  copies: 'It waits until other members have its votes, or these return',
   votes: 'It gives up its votes, so writes have fewer copies until other members have the data',
   late: 'Its time is up. Start it again with its data directory, and give the next stop a longer timeout',
 }
 
+function reportOfLastBackup(failure: string | undefined): LogReport {
+  if (failure === undefined) return report('info', 'backup', 'BACKED_UP', 'a last backup has the data of this node')
+  const message = `this node stops with the only copy of data, which is lost if its data directory is discarded. ${failure}`
+  return report('error', 'backup', 'NO_LAST_BACKUP', message)
+}
+
 function reportOfMembers(
-  event: Extract<NodeEvent, { type: 'removed' | 'dismissed' | 'roles' | 'stop' }>,
+  event: Extract<NodeEvent, { type: 'removed' | 'dismissed' | 'roles' | 'stop' | 'last-backup' }>,
   self: string,
 ): LogReport {
   if (event.type === 'removed') return reportOfRemoval(event.node, self)
-  if (event.type === 'roles') return report('info', 'cluster', 'ROLES', `${event.keepers.join(', ')} keep the data now`)
+  if (event.type === 'roles') return report('info', 'cluster', 'ROLES', `${event.keepers.join(', ')} vote now`)
+  if (event.type === 'last-backup') return reportOfLastBackup(event.failure)
   if (event.type === 'stop') {
     const cause = `the stop of this node costs a majority (missing or stopping members: ${event.missing.join(', ') || 'none'})`
     return report(

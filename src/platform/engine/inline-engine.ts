@@ -278,9 +278,8 @@ export class InlineEngine implements Engine {
     this.#node.announceStop(timeout)
   }
 
-  async drain(timeout: Millis): Promise<void> {
-    await this.#backups?.stop()
-    return new Promise((resolve) => this.#node.drain(timeout, resolve))
+  drain(timeout: Millis): Promise<boolean> {
+    return new Promise((resolve) => this.#node.drain(timeout, () => resolve(!this.#node.isUnsaved)))
   }
 
   #keepEvents(events: Log): void {
@@ -297,9 +296,8 @@ export class InlineEngine implements Engine {
   }
 
   close(): Promise<void> {
-    const release = (): Promise<void> =>
-      new Promise((resolve) => this.#node.release(RELEASE_MS, () => resolve(this.#stop())))
-    this.#closed ??= this.#backups?.stop().then(release) ?? release()
+    const stop = (): Promise<void> => this.#backups?.stop().then(() => this.#stop()) ?? this.#stop()
+    this.#closed ??= new Promise((resolve) => this.#node.release(RELEASE_MS, () => resolve(stop())))
     return this.#closed
   }
 

@@ -21,7 +21,7 @@ export type FromEngine =
   | { readonly type: 'ready'; readonly node: string; readonly cluster: string; readonly address: string }
   /** The engine could not start, or has stopped by itself. */
   | { readonly type: 'failed'; readonly error: PlainError }
-  | { readonly type: 'drained' }
+  | { readonly type: 'drained'; readonly isSafe: boolean }
   /** An event of the engine, for the application's logger. */
   | { readonly type: 'event'; readonly event: LogEvent }
   | { readonly type: 'levels'; readonly levels: LevelTable }

@@ -39,7 +39,7 @@ class ThreadedEngine implements Engine {
   readonly #log: Log
   readonly #failure = new AbortController()
   readonly #ended: Promise<void>
-  #drained: () => void = () => {}
+  #drained: (isSafe?: boolean) => void = () => {}
   #isClosing = false
   #hasEnded = false
 
@@ -87,10 +87,10 @@ class ThreadedEngine implements Engine {
     this.#tell({ type: 'announce-stop', timeout })
   }
 
-  async drain(timeout: Millis): Promise<void> {
-    if (this.#hasEnded || this.failed.aborted) return
-    await new Promise<void>((resolve) => {
-      this.#drained = resolve
+  async drain(timeout: Millis): Promise<boolean> {
+    if (this.#hasEnded || this.failed.aborted) return true
+    return new Promise((resolve) => {
+      this.#drained = (isSafe = true) => resolve(isSafe)
       this.#tell({ type: 'drain', timeout })
     })
   }
@@ -109,7 +109,7 @@ class ThreadedEngine implements Engine {
 
   #received(message: FromEngine, ready: (engine: Engine) => void): void {
     if (message.type === 'failed') this.#fail(revivedError(message.error))
-    else if (message.type === 'drained') this.#drained()
+    else if (message.type === 'drained') this.#drained(message.isSafe)
     else if (message.type === 'event') this.#log.show(message.event)
     else if (message.type === 'levels') this.#log.levels.replace(message.levels)
     else {

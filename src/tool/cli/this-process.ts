@@ -3,6 +3,7 @@
 import type { OpenOptions } from '../../api/runtime/options.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { COMMAND } from '../../platform/system/command.ts'
+import { signalCounter } from '../../platform/system/stop.ts'
 import { VERSION } from '../../platform/system/version.ts'
 import { secretIn } from './client/client-command.ts'
 import { localAddresses } from './client/local-cluster.ts'
@@ -108,13 +109,14 @@ function clientSettings(connect: readonly string[], options: ClientOptions = {})
 }
 
 /**
- * Returns a signal that ends the command. The first signal of the system lets the command end in order, the second ends
- * the process. The end of the parent process counts as a first signal.
+ * Returns a signal that ends the command. The first signal of the system lets the command end in order. One that
+ * comes a second or more after it ends the process. The end of the parent process counts as a first signal.
  */
 function interruption(): AbortSignal {
   const controller = new AbortController()
+  const count = signalCounter()
   const stop = (signal: NodeJS.Signals): void => {
-    if (controller.signal.aborted) process.exit(130)
+    if (count() === 'second') process.exit(130)
     controller.abort(signal)
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK'] as const) process.on(signal, stop)

@@ -39,6 +39,10 @@ export class GroupLoop<Value> implements AsyncIterator<TopicBatch<Value>>, Worki
     return { done: true, value: undefined }
   }
 
+  get takesJobs(): boolean {
+    return true
+  }
+
   async drain({ timeout }: { readonly timeout: Millis }): Promise<void> {
     this.#draining.abort()
     const finished = new Promise<void>((resolve) => {

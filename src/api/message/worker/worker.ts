@@ -141,6 +141,10 @@ export class QueueWorker<Value, Input> implements Worker {
     }
   }
 
+  get takesJobs(): boolean {
+    return !this.#definition.name.startsWith('troupe/')
+  }
+
   async drain(options: { readonly timeout?: Duration } = NO_OPTIONS): Promise<DrainResult> {
     refuseUnknownOptions('worker.drain', options, DRAIN_OPTIONS)
     const { timeout = DEFAULT_DRAIN_MS } = options

@@ -14,7 +14,7 @@ import type { Router } from './router.ts'
 /** Long enough for an election, and shorter than the second for which Kubernetes waits by default. */
 const READ_MS: Millis = 800
 const COPYING =
-  'this new replica is ready when each shard has a second copy: `troupe plan` lists the moves that are left'
+  'this replica is ready when it has copied and loaded its data: `troupe plan` lists the moves that are left'
 
 /** Waits for a node that serves eventually consistent maps. Resolves with the link over which it has answered a read. */
 export const FIND_NODE: Verb<Operation<unknown>['link']> = {
@@ -32,8 +32,8 @@ type Ping = (options: CallOptions) => Promise<void>
  * Believes a node that says that all is well, so that mere load fails no check. Otherwise a read of each shard decides,
  * because an election may be about to end, or another node may know a way.
  *
- * @param hasNode whether the program runs the node. Its first success then waits until all data has a second copy,
- * because a platform takes that success as the signal to discard the next replica.
+ * @param hasNode whether the program runs the node. Its first success then waits until the node has its data, because a
+ * platform takes that success as the signal to discard older replicas.
  */
 export function pingOf(router: Router, hasNode: boolean, pingRegisters: Ping): Ping {
   let isStarting = hasNode

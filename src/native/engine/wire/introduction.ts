@@ -34,6 +34,8 @@ export interface Introduction {
   readonly shards: number
   /** Whether the sender has no cluster, but has met one. */
   readonly hasMetCluster?: true | undefined
+  /** Whether the sender has a cluster, and reaches no leader of it. */
+  readonly isStalled?: true | undefined
   readonly levels: Levels
   readonly past: Past
   /** The present members, as far as the sender knows; undefined while they are the founders. */
@@ -75,6 +77,7 @@ export const NO_PAST: Past = { generation: 0, starts: [], isOutdated: false, isR
 const IS_OUTDATED = 1
 const IS_RECEIVER_OUTDATED = 2
 const HAS_MET_CLUSTER = 4
+const IS_STALLED = 8
 const FIRST_LEVELS: Levels = { own: FIRST_LEVEL, agreed: FIRST_LEVEL }
 
 export function writeIntroduction(writer: ByteWriter, introduction: Introduction): void {
@@ -122,16 +125,16 @@ function readGroups(reader: ByteReader): readonly GroupId[] {
   return Array.from({ length: count }, () => reader.u32() as GroupId)
 }
 
-function writePast(writer: ByteWriter, { past, hasMetCluster }: Introduction): void {
+function writePast(writer: ByteWriter, { past, hasMetCluster, isStalled }: Introduction): void {
   const { generation, starts, isOutdated, isReceiverOutdated } = past
   const outdated = (isOutdated ? IS_OUTDATED : 0) | (isReceiverOutdated ? IS_RECEIVER_OUTDATED : 0)
-  writer.u8(outdated | (hasMetCluster ? HAS_MET_CLUSTER : 0))
+  writer.u8(outdated | (hasMetCluster ? HAS_MET_CLUSTER : 0) | (isStalled ? IS_STALLED : 0))
   writer.u53(generation)
   writer.u32(starts.length)
   for (const start of starts) writer.u53(start)
 }
 
-function readPast(reader: ByteReader): Pick<Introduction, 'past' | 'hasMetCluster'> {
+function readPast(reader: ByteReader): Pick<Introduction, 'past' | 'hasMetCluster' | 'isStalled'> {
   const flags = reader.u8()
   const generation = reader.u53()
   const count = reader.u32()
@@ -140,5 +143,6 @@ function readPast(reader: ByteReader): Pick<Introduction, 'past' | 'hasMetCluste
   const starts = Array.from({ length: count }, () => reader.u53())
   const isOutdated = (flags & IS_OUTDATED) !== 0
   const past = { generation, starts, isOutdated, isReceiverOutdated: (flags & IS_RECEIVER_OUTDATED) !== 0 }
-  return { past, hasMetCluster: (flags & HAS_MET_CLUSTER) !== 0 || undefined }
+  const has = (flag: number): true | undefined => (flags & flag) !== 0 || undefined
+  return { past, hasMetCluster: has(HAS_MET_CLUSTER), isStalled: has(IS_STALLED) }
 }

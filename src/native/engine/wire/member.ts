@@ -3,7 +3,9 @@
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../../base/limit.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import type { Zones } from '../../format/sharding/zones.ts'
+import { hasSeat, isLeaving, isMuted, type MemberState } from './member-state.ts'
 
 export interface Member {
   readonly node: string
@@ -12,6 +14,16 @@ export interface Member {
    */
   readonly directory: string
   readonly address: string
+}
+
+/** Returns the name of a new data directory. It tells when the directory was made, and so how old a cluster is. */
+export function directoryName(random: string, now: WallMillis): string {
+  return `${random}@${Math.max(0, Math.floor(now))}`
+}
+
+/** Returns when a directory was made; 0 if a version before 0.5.0 has made it. */
+export function birthOf(directory: string): number {
+  return Number(/@(\d{1,16})$/.exec(directory)?.[1] ?? 0)
 }
 
 /** Stands for the directory of a member that `troupe recover` has given up. No node has it, so all refuse that member. */
@@ -23,21 +35,16 @@ export interface ZonedMember extends Member {
 }
 
 export interface ListedMember extends ZonedMember {
-  /**
-   * Why the node leaves the cluster as soon as other nodes have its replicas; undefined if it stays. After `'replaced'`
-   * a node with the same name may join.
-   */
-  readonly departure: 'removed' | 'replaced' | undefined
-  /** Whether the node is to have no shard and no vote. This and the next two fields need level 5. */
-  readonly isSpare?: true | undefined
-  /** Whether the node loses its votes even where no other node is ready to take them. */
-  readonly isMuted?: true | undefined
-  /** The generation in which the node has announced its stop; undefined once it has started again. */
+  readonly state: MemberState
+  /** The generation in which the node has announced its stop; undefined once it has started again. Needs level 5. */
   readonly stoppedIn?: number | undefined
+  /** The version of the list with which the node has joined; undefined for a founder, or below level 6. */
+  readonly joinedIn?: number | undefined
 }
 
-const [IS_SPARE, IS_MUTED] = [1, 2]
-const DEPARTURES = [undefined, 'removed', 'replaced'] as const
+/** The list has a byte for the departure of a member, and its details have a byte for each other state. */
+const DEPARTURES: readonly MemberState[] = ['voter', 'removed', 'replaced']
+const ROLES: readonly MemberState[] = ['voter', 'spare', 'muted', 'relieved', 'standby']
 
 /** The members on which the meta group has agreed. */
 export interface MemberList {
@@ -58,7 +65,7 @@ export const DEFAULT_COPIES = 3
 export function listOf(founders: readonly Member[]): MemberList {
   return {
     version: 0,
-    members: founders.map((member) => ({ ...member, departure: undefined })),
+    members: founders.map((member) => ({ ...member, state: 'voter' })),
     removed: [],
     copies: DEFAULT_COPIES,
   }
@@ -72,29 +79,43 @@ export function hasZones({ members }: MemberList): boolean {
   return members.some(({ zone }) => zone !== undefined)
 }
 
-/** The members that are to keep shards. */
-export function keepersOf({ members }: MemberList): readonly NodeId[] {
-  return members.filter(isKeeper).map(({ node }) => node as NodeId)
+/** The members that have the place of a voter. */
+export function seatsOf({ members }: MemberList): readonly NodeId[] {
+  return namesOf(members.filter(hasSeat))
 }
 
-export function isKeeper({ departure, isSpare }: ListedMember): boolean {
-  return departure === undefined && !isSpare
+export function standbysOf({ members }: MemberList): readonly NodeId[] {
+  return namesOf(members.filter(({ state }) => state === 'standby'))
+}
+
+function namesOf(members: readonly Member[]): readonly NodeId[] {
+  return members.map(({ node }) => node as NodeId)
 }
 
 /** The members that `troupe recover` has given up, and whose copies are not replaced yet. */
 export function lostOf({ members }: MemberList): readonly NodeId[] {
-  return members.filter(({ directory }) => directory === LOST_DIRECTORY).map(({ node }) => node as NodeId)
+  return namesOf(members.filter(({ directory }) => directory === LOST_DIRECTORY))
 }
 
+/** The members that lose their votes at once. One that leaves does so when it stops, or together with others. */
 export function mutedOf({ members }: MemberList): readonly NodeId[] {
-  return members.filter(({ isMuted }) => isMuted).map(({ node }) => node as NodeId)
+  const isShort = members.some(isMuted)
+  return namesOf(members.filter((one) => isMuted(one) || (isLeaving(one) && (isShort || one.stoppedIn !== undefined))))
 }
 
 /** Leaves out the nodes that are to have no vote, unless none would be left. */
-export function unmuted(list: MemberList, nodes: readonly NodeId[]): readonly NodeId[] {
-  const muted = mutedOf(list)
-  const others = nodes.filter((node) => !muted.includes(node))
+export function withVote(list: MemberList, nodes: readonly NodeId[]): readonly NodeId[] {
+  const silent = [...mutedOf(list), ...standbysOf(list)]
+  const others = nodes.filter((node) => !silent.includes(node))
   return others.length > 0 ? others : nodes
+}
+
+/**
+ * Returns the replicas of a shard that are to vote. The shard map names the stand-bys last. So one that has become a
+ * spare gets no vote while the map still has it.
+ */
+export function votersAmong(list: MemberList, replicas: readonly NodeId[]): readonly NodeId[] {
+  return withVote(list, replicas).slice(0, list.copies)
 }
 
 /** Whether `writeDetails` writes anything. */
@@ -103,7 +124,9 @@ export function hasDetails(list: MemberList): boolean {
 }
 
 function hasRoles({ members, dismissed = [] }: MemberList): boolean {
-  return dismissed.length > 0 || members.some((one) => one.isSpare || one.isMuted || one.stoppedIn !== undefined)
+  const isDetailed = (one: ListedMember): boolean =>
+    ROLES.indexOf(one.state) > 0 || one.stoppedIn !== undefined || one.joinedIn !== undefined
+  return dismissed.length > 0 || members.some(isDetailed)
 }
 
 export function writeMember(writer: ByteWriter, member: Member): void {
@@ -121,7 +144,7 @@ export function writeMemberList(writer: ByteWriter, { version, members, removed,
   writer.u32(members.length)
   for (const member of members) {
     writeMember(writer, member)
-    writer.u8(DEPARTURES.indexOf(member.departure))
+    writer.u8(Math.max(0, DEPARTURES.indexOf(member.state)))
   }
   writer.u32(removed.length)
   for (const node of removed) writer.text(node)
@@ -130,7 +153,10 @@ export function writeMemberList(writer: ByteWriter, { version, members, removed,
 
 export function readMemberList(reader: ByteReader): MemberList {
   const version = reader.u53()
-  const members = readUpTo(reader, 'members', () => ({ ...readMember(reader), departure: DEPARTURES[reader.u8()] }))
+  const members = readUpTo(reader, 'members', () => ({
+    ...readMember(reader),
+    state: DEPARTURES[reader.u8()] ?? 'voter',
+  }))
   const removed = readUpTo(reader, 'removed nodes', () => reader.text(64))
   return { version, members, removed, copies: reader.u8() }
 }
@@ -140,8 +166,8 @@ export function writeDetails(writer: ByteWriter, list: MemberList): void {
   const { members, dismissed = [] } = list
   if (hasDetails(list)) for (const { zone } of members) writeZone(writer, zone)
   if (!hasRoles(list)) return
-  for (const { isSpare, isMuted, stoppedIn = 0 } of members) {
-    writer.u8((isSpare ? IS_SPARE : 0) | (isMuted ? IS_MUTED : 0))
+  for (const { state, stoppedIn = 0 } of members) {
+    writer.u8(Math.max(0, ROLES.indexOf(state)))
     writer.u53(stoppedIn)
   }
   writer.u32(dismissed.length)
@@ -149,6 +175,8 @@ export function writeDetails(writer: ByteWriter, list: MemberList): void {
     writer.text(node)
     writer.text(directory)
   }
+  if (members.some(({ joinedIn }) => joinedIn !== undefined))
+    for (const { joinedIn = 0 } of members) writer.u53(joinedIn)
 }
 
 /** Adds to a list what `writeDetails` has written. */
@@ -157,12 +185,12 @@ export function readDetails(reader: ByteReader, list: MemberList): MemberList {
   const zoned = list.members.map((member) => ({ ...member, zone: readZone(reader) }))
   if (reader.remaining === 0) return { ...list, members: zoned }
   const members = zoned.map((member): ListedMember => {
-    const flags = reader.u8()
-    const has = (flag: number): true | undefined => (flags & flag) !== 0 || undefined
-    return { ...member, isSpare: has(IS_SPARE), isMuted: has(IS_MUTED), stoppedIn: reader.u53() || undefined }
+    const role = ROLES[reader.u8()] ?? 'spare'
+    return { ...member, state: isLeaving(member) ? member.state : role, stoppedIn: reader.u53() || undefined }
   })
   const dismissed = readUpTo(reader, 'dismissed nodes', () => ({ node: reader.text(64), directory: reader.text(64) }))
-  return { ...list, members, dismissed }
+  if (reader.remaining === 0) return { ...list, members, dismissed }
+  return { ...list, members: members.map((one) => ({ ...one, joinedIn: reader.u53() || undefined })), dismissed }
 }
 
 export function writeZone(writer: ByteWriter, zone: string | undefined): void {

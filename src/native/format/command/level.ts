@@ -23,8 +23,11 @@ export const LOSSLESS_LEVEL: Level = 4
 /** The level of version 0.4.0. Entries of lower levels keep the results of version 0.3.0. */
 export const STRICT_LEVEL: Level = 5
 
+/** The level of version 0.5.0. Its members know stand-bys, and make a last backup together. */
+export const STANDBY_LEVEL: Level = 6
+
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
-export const LEVEL: Level = 5
+export const LEVEL: Level = 6
 
 /** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
 export function expectLevel(what: string, found: Level, known: Level): void {

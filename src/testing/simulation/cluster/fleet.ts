@@ -31,6 +31,12 @@ export class Fleet {
     this.#cluster.shutDown(node, graceMs, () => this.kill(node))
   }
 
+  /** Tells a node of the signal that stops its process. It goes on serving. */
+  signal(node: NodeId): void {
+    const { computer, running } = this.#cluster.roster.site(node)
+    computer.defer(() => running?.node.announceStop(GRACE_MS))
+  }
+
   kill(node: NodeId): void {
     this.#cluster.crash(node)
     this.#cluster.roster.site(node).stage = 'gone'
@@ -46,12 +52,13 @@ export class Fleet {
         state === 'up' && !isDiskFull ? name : `(${name})`,
       )
       if (listed.join() !== nodes.join()) return `${node} lists the members ${listed.join()} instead of ${nodes.join()}`
+      const standbys = members.filter(({ role }) => role === 'standby').length
       const restless = groups.find((group) => {
         const { leader, replicas, shard } = group
         const { running } = cluster.roster.sites.get(leader as NodeId) ?? {}
         const led = [...(running?.node.groups.values() ?? [])].find(({ id }) => id === group.group)
         const { incoming = [], outgoing = [] } = led?.core.configuration ?? {}
-        const least = nodes.length < 3 ? 1 : shard === 'meta' ? 3 : Math.max(3, replicas.length - 1)
+        const least = nodes.length < 3 ? 1 : shard === 'meta' ? 3 : Math.max(3, replicas.length - standbys - 1)
         return outgoing.length > 0 || incoming.length < least || incoming.some((voter) => !replicas.includes(voter))
       })
       if (restless !== undefined) return `${node} sees that shard ${restless.shard} lacks a leader or a voter`

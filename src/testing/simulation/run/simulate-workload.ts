@@ -38,6 +38,7 @@ import { topicWorkload } from '../workload/topic.ts'
 import { transactionWorkload } from '../workload/transaction.ts'
 import { transferWorkload } from '../workload/transfer.ts'
 import { turnsWorkload } from '../workload/turns.ts'
+import { platformWorkload } from '../workload/unattended/platform.ts'
 import { unattendedWorkload, withPlatform } from '../workload/unattended/unattended.ts'
 import { watchWorkload } from '../workload/watch.ts'
 import { workflowsWorkload } from '../workload/workflows/workflows.ts'
@@ -98,6 +99,7 @@ export const WORKLOADS = [
   'migration',
   'clocks',
   'unattended',
+  'platform',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -136,6 +138,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   migration: migrationWorkload,
   clocks: clocksWorkload,
   unattended: unattendedWorkload,
+  platform: platformWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
@@ -160,6 +163,7 @@ const SPECIAL_SCENARIOS: Partial<Record<WorkloadName, (scenario: Scenario) => Sc
   space: withSmallDisks,
   clocks: withWrongStarts,
   unattended: withPlatform,
+  platform: withPlatform,
 }
 
 /** The workloads whose programs expect refused calls. */

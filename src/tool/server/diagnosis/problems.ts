@@ -1,6 +1,6 @@
 /** Finds the problems that the status, the queues and the log of a cluster show by themselves. */
 
-import { namesOf, writeProblems } from '../../../api/runtime/health.ts'
+import { describeRival, missingVoters, namesOf, writeProblems } from '../../../api/runtime/health.ts'
 import { workflowOfQueue } from '../../../api/workflow/queue-name.ts'
 import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.ts'
 import { TIMERS } from '../../../contract/middleware/combined.ts'
@@ -9,6 +9,7 @@ import type { LogEvent } from '../../../telemetry/log/event.ts'
 import type { Problem } from '../schema/answer/cluster.ts'
 import { isWorkflowData } from '../workflow/data.ts'
 import { backupProblems } from './backup.ts'
+import { describeLoss } from './majority.ts'
 import { migrationProblems } from './migration.ts'
 import { zoneProblems } from './zones.ts'
 
@@ -29,10 +30,19 @@ const SILENT_WORKER_MS = 30_000
  * How long a message may wait before that is a problem. A new message waits for a moment even while everything works.
  */
 const WAITING_MS = 10_000
+/** With fewer voters, a cluster survives no crash. */
+const LEAST_VOTERS = 3
 
 export function findProblems({ status, events, queues = [] }: Situation): readonly Found[] {
-  const shards = writeProblems(status).map((problem): Found => ({ ...problem, severity: 'error' }))
+  const shards = writeProblems(status).map(
+    (problem): Found => ({
+      ...problem,
+      ...(problem.code === 'NO_QUORUM' && status.level !== undefined && { message: describeLoss(status) }),
+      severity: 'error',
+    }),
+  )
   return [
+    ...rivalProblems(status),
     ...shards,
     ...(shards.some(({ code }) => code === 'DISK_FULL') ? [] : asideProblems(status)),
     ...migrationProblems(status),
@@ -45,15 +55,29 @@ export function findProblems({ status, events, queues = [] }: Situation): readon
   ]
 }
 
-function nodeProblems({ members }: ClusterStatus): readonly Found[] {
-  return members.flatMap(({ node, address, state, role }): readonly Found[] => {
+function rivalProblems({ rival }: ClusterStatus): readonly Found[] {
+  return rival === undefined ? [] : [{ code: 'WRONG_CLUSTER', severity: 'error', message: describeRival(rival) }]
+}
+
+function nodeProblems(status: ClusterStatus): readonly Found[] {
+  const { members, groups } = status
+  const awaited = missingVoters(status, groups)
+  const voters = members.filter((member) => isServing(member) && member.role === undefined)
+  return members.flatMap(({ node, address, state, role, isStopped }): readonly Found[] => {
     if (isServing({ state })) return []
+    if (isStopped && state === 'down') {
+      const message = `${node} has stopped gracefully. The data has a copy fewer until it returns, or another node takes over.`
+      const isMissed = awaited.includes(node) || role === undefined || voters.length < LEAST_VOTERS
+      return isMissed ? [{ code: 'NODE_STOPPED', severity: 'warning', message }] : []
+    }
     if (state === 'recovering') {
       const message = `${node} has an older copy of its data. The other nodes bring it up to date.`
       return [{ code: 'NODE_RECOVERING', severity: 'warning', message }]
     }
     const message = `${node} at ${address} does not answer. Start it, or check its network.`
-    return [{ code: 'NODE_DOWN', severity: role === 'spare' ? 'warning' : 'error', message }]
+    return [
+      { code: 'NODE_DOWN', severity: role === undefined || awaited.includes(node) ? 'error' : 'warning', message },
+    ]
   })
 }
 

@@ -25,7 +25,8 @@ import { Raft } from '../../protocol/raft/raft.ts'
 import { Ranking } from '../../protocol/raft/ranking.ts'
 import type { ColdStore, Spare } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
-import { keepersOf, listOf, lostOf, type MemberList, unmuted } from '../../wire/member.ts'
+import { listOf, lostOf, type MemberList, seatsOf, withVote } from '../../wire/member.ts'
+import { hasSeat, isKeeper, isLeaving } from '../../wire/member-state.ts'
 import { type Evict, newEvictor } from './eviction.ts'
 import { Group, type GroupPorts } from './group.ts'
 import {
@@ -184,13 +185,13 @@ export class Groups {
 
   /** The members that are to keep shards and vote. */
   get voters(): readonly NodeId[] {
-    return unmuted(this.#members, keepersOf(this.#members))
+    return withVote(this.#members, seatsOf(this.#members))
   }
 
   /** The members whose majority stands for the cluster: all but those that the cluster has taken the vote from. */
   get electorate(): readonly NodeId[] {
     const lost = lostOf(this.#members)
-    return unmuted(this.#members, this.placed(META_GROUP)?.replicas.filter((node) => !lost.includes(node)) ?? [])
+    return withVote(this.#members, this.placed(META_GROUP)?.replicas.filter((node) => !lost.includes(node)) ?? [])
   }
 
   get memberList(): MemberList {
@@ -230,6 +231,18 @@ export class Groups {
   /** Whether a replica of this node is new to its group, and has not caught up yet. */
   get hasNew(): boolean {
     return [...this.#all.values()].some(({ core }) => core.isNew)
+  }
+
+  /** Whether this node is to keep shards. */
+  get isKeeper(): boolean {
+    return this.#members.members.some((member) => member.node === this.#settings.node && isKeeper(member))
+  }
+
+  /** Whether this node has a replica of every group, and has loaded it. While moves are paused, it may be behind. */
+  get hasCopy(): boolean {
+    const isWhole = (group: Group | undefined): boolean =>
+      group?.core.isNew === false && (group.wasCurrent || (this.pace.rules.isPaused && group.isLoaded))
+    return this.#shardMap?.groups.every(({ group }) => isWhole(this.get(group))) ?? false
   }
 
   /** Whether each replica that has not failed has had all writes of its group at some time since this node started. */
@@ -406,7 +419,7 @@ export class Groups {
 
   #follow(members: MemberList): void {
     this.#members = members
-    const replicas = members.members.filter(({ isSpare }) => !isSpare).map(({ node }) => node as NodeId)
+    const replicas = members.members.filter((one) => hasSeat(one) || isLeaving(one)).map(({ node }) => node as NodeId)
     const leader = replicas.find((node) => this.#founders.includes(node)) ?? replicas[0]
     if (leader !== undefined) this.#add({ group: META_GROUP, replicas, leader })
   }

@@ -9,7 +9,7 @@ import type { ShardMap } from '../../../format/sharding/shard-map.ts'
 import { chooseVoters } from '../../../format/sharding/zones.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { Configuration } from '../../protocol/raft/message.ts'
-import { hasZones, type MemberList, mutedOf, unmuted, zonesOf } from '../../wire/member.ts'
+import { hasZones, type MemberList, mutedOf, standbysOf, votersAmong, zonesOf } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedReplicas, proposeReplicas } from '../group/meta.ts'
@@ -102,11 +102,12 @@ export class GroupChanges {
     const isComplete = isSettled(core.configuration, wanted)
     // The meta group is small, and a lost node must not hold up a group that does not need its vote.
     const isThrottled = (node: NodeId): boolean => id !== META_GROUP && (!isComplete || isAlive(node))
-    const added = wanted.voters.filter((node) => !incoming.includes(node) && !learners.includes(node))
+    const { memberList: list } = this.#ports.groups
+    const standbys = id === META_GROUP ? [] : standbysOf(list).filter((node) => wanted.learners.includes(node))
+    const added = [...wanted.voters, ...standbys].filter((node) => !incoming.includes(node) && !learners.includes(node))
     const waiting = added.filter((node) => !mayCopy || (isThrottled(node) && receivers.has(node)))
     if (mayCopy) for (const node of added.filter(isThrottled)) receivers.add(node)
     const hasCaughtUp = (node: NodeId): boolean => this.#mayGetVote(id, node) && this.#lagOf(group, node) <= LAG_BYTES
-    const { memberList: list } = this.#ports.groups
     const peers = { hasCaughtUp, isAlive, waiting, muted: mutedOf(list), zones: zonesOf(list) }
     const change = nextChange(core.configuration, wanted, peers)
     if (change !== undefined) group.submit({ type: 'change-members', ...change })
@@ -184,11 +185,12 @@ export class GroupChanges {
   #wantedForShards(id: GroupId, present: Configuration): WantedMembers {
     const { groups, isAlive } = this.#ports
     const replicas = groups.placed(id)?.replicas ?? []
-    const voters = unmuted(groups.memberList, replicas)
+    const voters = votersAmong(groups.memberList, replicas)
     // A muted node follows the log until the move ends, so that it learns that it may stop.
     const isMoving = !isSettled(present, { voters, learners: [] })
     const followers = isMoving ? [...replicas, ...present.incoming, ...present.learners] : replicas
-    const learners = mutedOf(groups.memberList).filter((node) => followers.includes(node) && !voters.includes(node))
+    const muted = mutedOf(groups.memberList).filter((node) => followers.includes(node))
+    const learners = [...new Set([...muted, ...replicas])].filter((node) => !voters.includes(node))
     const wanted = { voters, learners }
     const idle = wanted.voters.find((node) => !present.incoming.includes(node))
     if (idle === undefined || !isSettled(present, wanted) || !isAlive(idle)) return wanted

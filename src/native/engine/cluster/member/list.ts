@@ -3,6 +3,7 @@
 import { MEMBERS_LIMIT } from '../../../../base/limit.ts'
 import type { Zones } from '../../../format/sharding/zones.ts'
 import type { ListedMember, Member, MemberList } from '../../wire/member.ts'
+import { isKeeper, isLeaving, stateAfter } from '../../wire/member-state.ts'
 
 export function sameMember(one: Member, other: Member): boolean {
   return one.node === other.node && one.directory === other.directory
@@ -36,27 +37,27 @@ export function refusalOfCandidate(list: MemberList, candidate: Member): string 
   const namesake = list.members.find((member) => member.node === node)
   if (namesake === undefined)
     return list.members.length < MEMBERS_LIMIT ? undefined : `a cluster has at most ${MEMBERS_LIMIT} members`
-  if (namesake.departure === 'replaced' || namesake.isSpare || sameMember(namesake, candidate)) return
+  if (!isKeeper(namesake) || sameMember(namesake, candidate)) return
   return `${node} has returned with another data directory: if the old one is lost, run \`troupe replace ${node}\``
 }
 
 /** Whether a node has the name of a member that stays, but another data directory. */
 export function isEmptied({ members }: MemberList, { node, directory }: Member): boolean {
-  return members.some((one) => one.node === node && one.directory !== directory && one.departure === undefined)
+  return members.some((one) => one.node === node && one.directory !== directory && !isLeaving(one))
 }
 
 /** Says that an operator has removed the node with this name, and how to let another one join. */
 export function removalOf({ members, removed }: MemberList, node: string): string | undefined {
-  const isRemoved = removed.includes(node) || members.some((one) => one.node === node && one.departure === 'removed')
+  const isRemoved = removed.includes(node) || members.some((one) => one.node === node && one.state === 'removed')
   if (!isRemoved) return
   return `an operator has removed ${node}: to let a new node of this name join, run \`troupe replace ${node}\``
 }
 
 /** Adds a node. Returns undefined if the list has its name: the earlier node of this name must have left. */
-export function withMember(list: MemberList, member: Omit<ListedMember, 'departure'>): MemberList | undefined {
-  const { node, directory, address, zone, isSpare } = member
+export function withMember(list: MemberList, member: ListedMember): MemberList | undefined {
+  const { node, directory, address, zone, state, joinedIn } = member
   if (list.members.some((other) => other.node === node) || list.members.length >= MEMBERS_LIMIT) return
-  const members = [...list.members, { node, directory, address, zone, isSpare, departure: undefined }]
+  const members = [...list.members, { node, directory, address, zone, state, joinedIn }]
   const dismissed = list.dismissed?.filter((other) => other.directory !== directory)
   return changed(list, { members: members.sort((one, other) => (one.node < other.node ? -1 : 1)), dismissed })
 }
@@ -74,13 +75,13 @@ export function withDeparture(
   if (member === undefined) {
     if (isDismissed(list, node)) {
       const dismissed = list.dismissed?.filter((other) => other.node !== node)
-      return { ...withoutMember(list, { node, departure }), dismissed }
+      return { ...withoutMember(list, { node, state: departure }), dismissed }
     }
     if (departure === 'removed' || !list.removed.includes(node)) return
     return changed(list, { removed: list.removed.filter((other) => other !== node) })
   }
-  if (member.departure === departure || member.departure === 'replaced') return
-  return changed(list, { members: list.members.map((other) => (other === member ? { ...member, departure } : other)) })
+  const state = stateAfter(member, departure === 'removed' ? 'remove' : 'replace')
+  return withMembers(list, (other) => (other === member ? { state } : {}))
 }
 
 /** Lets several nodes leave in one change, so that no replica moves to a node that leaves next. */
@@ -89,14 +90,11 @@ export function withRemovals(list: MemberList, nodes: readonly string[]): Member
   return next === list ? undefined : changed(list, next)
 }
 
-export function withoutMember(
-  list: MemberList,
-  { node, departure }: Pick<ListedMember, 'node' | 'departure'>,
-): MemberList {
+export function withoutMember(list: MemberList, { node, state }: Pick<ListedMember, 'node' | 'state'>): MemberList {
   const removed = list.removed.filter((other) => other !== node)
   return changed(list, {
     members: list.members.filter((member) => member.node !== node),
-    removed: departure === 'removed' ? [...removed, node].slice(-MEMBERS_LIMIT) : removed,
+    removed: state === 'removed' ? [...removed, node].slice(-MEMBERS_LIMIT) : removed,
   })
 }
 

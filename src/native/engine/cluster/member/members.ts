@@ -6,11 +6,12 @@
 import { TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { LeaderChange, MemberProgress, PlanRequest } from '../../../../contract/model/member.ts'
-import { CORRECTED_LEVEL, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { CORRECTED_LEVEL, LOSSLESS_LEVEL, STANDBY_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import type { Placed } from '../../../format/sharding/placement.ts'
 import { ownerOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import type { Zones } from '../../../format/sharding/zones.ts'
-import type { Member, MemberList, ZonedMember } from '../../wire/member.ts'
+import { type Member, type MemberList, votersAmong, type ZonedMember } from '../../wire/member.ts'
+import { hasSeat, isLeaving } from '../../wire/member-state.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, proposeShardMap } from '../group/meta.ts'
@@ -22,7 +23,7 @@ import { changeMoves, planOf, refusePaused } from './moves.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
 import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
 import { isRangeReport, type MemberRequest, type StopRequest } from './request.ts'
-import { type Attendance, type RoleSettings, withoutGone, withRoles } from './roles.ts'
+import { type Attendance, entryOf, type RoleSettings, withoutGone, withRoles } from './roles.ts'
 
 export interface MembersPorts
   extends RoleSettings,
@@ -38,6 +39,7 @@ export interface MembersPorts
   readonly liveness: BridgePorts['liveness'] & { hasAnswered(node: NodeId): boolean }
   readonly readiness: BridgePorts['readiness'] & {
     keepsData(node: NodeId): boolean
+    hasCopy(peer?: NodeId): boolean
     standsAside(peer?: NodeId): boolean
     isCrowdedOut(peer: NodeId): boolean
   }
@@ -223,14 +225,15 @@ export class Members {
     if (removing.length > 0) checkDeparture(removing, { ...room, isAlive })
     const attendance = { ...this.#attendance, isAble: isAlive }
     const cast = (list: MemberList): MemberList => withRoles({ ...state, list }, attendance) ?? list
-    return { isDone: true, replicas: 0, plan: planOf(meta, state, request, cast) }
+    const roles = { cast, entryOf: (list: MemberList) => entryOf(list, attendance) }
+    return { isDone: true, replicas: 0, plan: planOf(meta, state, request, roles) }
   }
 
   #changeLeaders(change: LeaderChange, { meta, shardMap }: Leading): MemberProgress {
     const { self, isAlive, leaderOf, leaders, leaderPlacement, readiness } = this.#ports
     const node = 'node' in change ? change.node : undefined
     for (const name of [node, change.to]) this.#checkMember(name)
-    const moved = withLeaders(shardMap, change, { isAlive, leaderOf })
+    const moved = withLeaders(shardMap, change, { isAlive, leaderOf, list: this.#ports.groups.memberList })
     const heir = meta.core.configuration.incoming.find((voter) => voter === change.to && voter !== node)
     // The leader of the meta group is the hub, so the heir of a hub first takes that group.
     if (node !== undefined && leaderPlacement.hub === node && heir !== undefined && readiness.isReady(heir)) {
@@ -259,8 +262,10 @@ export class Members {
   #checkKeeper(name: string | undefined): void {
     const { memberList, voters } = this.#ports.groups
     this.#checkMember(name)
-    if (memberList.members.some(({ node, isSpare }) => node === name && isSpare))
-      throw new TroupeError('CONFLICT', `${name} is a spare, which keeps no data: choose one of ${voters.join(', ')}`)
+    const member = memberList.members.find(({ node }) => node === name)
+    if (member === undefined || hasSeat(member) || isLeaving(member)) return
+    const role = member.state === 'standby' ? 'a stand-by, which leads no shard' : 'a spare, which keeps no data'
+    throw new TroupeError('CONFLICT', `${name} is ${role}: choose one of ${voters.join(', ')}`)
   }
 
   /** Notes that a member stops, and then lets others take over what it asks for. */
@@ -294,7 +299,7 @@ export class Members {
       request.type === 'remove' ? withRemovals(list, [node, ...others]) : withDeparture(list, node, 'replaced')
     const state = this.#stateOf(meta, shardMap)
     const leaving = [node, ...others].filter((name) => staying(list).includes(name as NodeId))
-    if (member?.departure !== undefined) checkHeirs(state, node)
+    if (member !== undefined && isLeaving(member)) checkHeirs(state, node)
     if (leaving.length > 0) this.#checkDeparture(request, leaving, { ...state, list: next ?? list })
     if (next !== undefined) proposeMembers(meta, next)
     if (member === undefined)
@@ -326,7 +331,7 @@ export class Members {
     }
     this.#crowded.review(groups.members, (node) => !this.#ports.readiness.isCrowdedOut(node), clock.now())
     if (this.#absences.review(groups.members, isAlive, clock.now())) this.#planned = undefined
-    const isLeaving = list.members.some(({ departure }) => departure !== undefined)
+    const hasLeavers = list.members.some(isLeaving)
     const isPlanned = this.#planned?.list === list && this.#planned.shardMap === shardMap
     const state = this.#stateOf(meta, shardMap)
     const attendance = this.#attendance
@@ -336,11 +341,11 @@ export class Members {
       proposeMembers(meta, recast)
       return true
     }
-    if (isPlanned && !isLeaving && this.#candidates.size === 0) return false
-    const isSpare = (hasRoles && attendance.choosesRoles) || undefined
+    if (isPlanned && !hasLeavers && this.#candidates.size === 0) return false
+    const entry = entryOf(list, hasRoles ? attendance : {})
     // An earlier version would store the list without its zones.
     const candidates = Array.from(this.#candidates.values(), (candidate) =>
-      groups.level >= LOSSLESS_LEVEL ? { ...candidate, isSpare } : { ...candidate, zone: undefined },
+      groups.level >= LOSSLESS_LEVEL ? { ...candidate, ...entry } : { ...candidate, ...entry, zone: undefined },
     )
     const members = nextList(state, candidates) ?? listWithoutEmptied(state, candidates, isAlive)
     const { isPaused } = groups.pace.rules
@@ -349,14 +354,16 @@ export class Members {
     if (map !== undefined) proposeShardMap(meta, map)
     const isChanging = members !== undefined || map !== undefined
     this.#planned = isChanging || isPaused ? undefined : { list, shardMap }
-    return isChanging || isLeaving || (isSpare === true && candidates.length > 0)
+    return isChanging || hasLeavers || (entry.state !== 'voter' && candidates.length > 0)
   }
 
   get #attendance(): Attendance {
-    const { self, choosesRoles, takeOverAfterMs, introductions, readiness, clock, isAlive } = this.#ports
+    const { self, choosesRoles, takeOverAfterMs, introductions, readiness, clock, isAlive, groups } = this.#ports
     return {
       choosesRoles,
       takeOverAfterMs,
+      hasStandbys: choosesRoles === true && groups.level >= STANDBY_LEVEL,
+      hasCopy: (node) => readiness.hasCopy(node === self ? undefined : node),
       isUpgrading: introductions.isMixed,
       isAble: (node) => isAlive(node) && !readiness.standsAside(node === self ? undefined : node),
       isEmptied: (node) => this.#isOutside(node),
@@ -501,6 +508,7 @@ function checkHeirs(state: ClusterState, name: string): void {
 }
 
 interface NodeStates {
+  readonly list: MemberList
   readonly isAlive: (node: NodeId) => boolean
   readonly leaderOf: (group: GroupId) => NodeId | undefined
 }
@@ -512,7 +520,7 @@ interface NodeStates {
 function withLeaders(
   shardMap: ShardMap,
   change: LeaderChange,
-  { isAlive, leaderOf }: NodeStates,
+  { list, isAlive, leaderOf }: NodeStates,
 ): ShardMap | undefined {
   const { to } = change
   const node = 'node' in change ? change.node : undefined
@@ -527,10 +535,11 @@ function withLeaders(
     const isLost = !isAlive(before)
     const leads = before === node || (isLost && leaderOf(group) === node)
     if ('shard' in change ? group !== chosen || (before === to && !isLost) : !leads) continue
-    const others = replicas.filter((other) => other !== node && other !== before && isAlive(other))
+    const voters = votersAmong(list, replicas)
+    const others = voters.filter((other) => other !== node && other !== before && isAlive(other))
     const least = others.toSorted((one, other) => (load.get(one) ?? 0) - (load.get(other) ?? 0))[0]
     const next = others.find((other) => other === to) ?? ('shard' in change ? undefined : least)
-    if (next === undefined) throw noSuccessor(shardMap, placed, change)
+    if (next === undefined) throw noSuccessor(shardMap, placed, voters, change)
     count(before, -1)
     count(next, 1)
     groups[at] = { group, replicas, leader: next }
@@ -556,7 +565,12 @@ function groupOf(shardMap: ShardMap, shard: number): number {
   throw new TroupeError('NOT_FOUND', `the cluster has no shard ${shard}: ${known}`)
 }
 
-function noSuccessor(shardMap: ShardMap, { group, replicas }: Placed, change: LeaderChange): TroupeError {
+function noSuccessor(
+  shardMap: ShardMap,
+  { group, replicas }: Placed,
+  voters: readonly NodeId[],
+  change: LeaderChange,
+): TroupeError {
   const shard = 'shard' in change ? change.shard : shardsByGroup(shardMap).get(group)?.[0]
   if ('node' in change) {
     return new TroupeError(
@@ -565,7 +579,8 @@ function noSuccessor(shardMap: ShardMap, { group, replicas }: Placed, change: Le
     )
   }
   const { to } = change
-  const why = replicas.includes(to as NodeId) ? 'cannot be reached' : 'has no replica of this shard'
-  const others = replicas.filter((node) => node !== to).join(', ')
+  const lack = replicas.includes(to as NodeId) ? 'vote in' : 'replica of'
+  const why = voters.includes(to as NodeId) ? 'cannot be reached' : `has no ${lack} this shard`
+  const others = voters.filter((node) => node !== to).join(', ')
   return new TroupeError('CONFLICT', `${to} cannot lead shard ${shard}, because it ${why}: choose one of ${others}`)
 }

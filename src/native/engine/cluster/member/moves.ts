@@ -6,41 +6,46 @@ import type { MemberProgress, PlanRequest } from '../../../../contract/model/mem
 import type { KeyMove, MoveChange, MovePlan, ReplicaMove } from '../../../../contract/model/moves.ts'
 import { NO_RANGES } from '../../../format/sharding/ranges.ts'
 import { ownerOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
-import { type MemberList, zonesOf } from '../../wire/member.ts'
+import { type MemberList, votersAmong, zonesOf } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
 import { appliedFinishedMoves, appliedMoveRules, proposeMoveRules, proposeShardMap } from '../group/meta.ts'
 import type { MoveRules } from '../group/pace.ts'
 import { exposureOf } from './exposure.ts'
 import { withMember, withRemovals, withZones } from './list.ts'
 import { type ClusterState, nextShardMap } from './plan.ts'
+import type { Entry } from './roles.ts'
 
 type Holders = ClusterState['holders']
 
 /**
  * Returns the moves of the cluster, with those that would follow if some nodes joined, left or had other zones.
  *
- * @param cast gives the members of a list their roles
+ * @param roles give a new member its first state, and the members of a list their roles
  */
 export function planOf(
   meta: Group,
   state: ClusterState,
   request: PlanRequest,
-  cast: (list: MemberList) => MemberList,
+  { entryOf, cast }: { entryOf(list: MemberList): Entry; cast(list: MemberList): MemberList },
 ): MovePlan {
   const { adding = [], removing = [] } = request
   const { cancelled, ...rules } = appliedMoveRules(meta)
   const joined = adding.reduce(
-    (list, node) => withMember(list, { node, directory: '', address: '', isSpare: true }) ?? list,
+    (list, node) => withMember(list, { node, directory: '', address: '', ...entryOf(list) }) ?? list,
     state.list,
   )
   const zones = new Map([...zonesOf(joined), ...Object.entries(request.zones ?? {})])
   const zoned = withZones(joined, zones) ?? joined
-  const shardMap = nextShardMap({ ...state, list: cast(withRemovals(zoned, removing) ?? zoned) }) ?? state.shardMap
+  const next = cast(withRemovals(zoned, removing) ?? zoned)
+  const shardMap = nextShardMap({ ...state, list: next }) ?? state.shardMap
   const moves = [...keyMoves(shardMap, cancelled), ...replicaMoves(shardMap, state.holders)]
   const plan = { ...rules, moves, finished: appliedFinishedMoves(meta) }
   if (zones.size === 0) return plan
   const shards = shardsByGroup(shardMap)
-  const groups = shardMap.groups.map(({ group, replicas }) => ({ voters: replicas, serves: shards.get(group) ?? [] }))
+  const groups = shardMap.groups.map(({ group, replicas }) => ({
+    voters: votersAmong(next, replicas),
+    serves: shards.get(group) ?? [],
+  }))
   return { ...plan, zones: Object.fromEntries(zones), criticalZones: exposureOf(groups, zones) }
 }
 

@@ -1,17 +1,11 @@
 /** Plans the members of the cluster and the places of its replicas, on the node that leads the meta group. */
 
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
-import { place } from '../../../format/sharding/placement.ts'
+import { type Placed, place } from '../../../format/sharding/placement.ts'
 import { homesOf } from '../../../format/sharding/ranges.ts'
 import type { ShardMap } from '../../../format/sharding/shard-map.ts'
-import {
-  keepersOf,
-  type ListedMember,
-  type Member,
-  type MemberList,
-  type ZonedMember,
-  zonesOf,
-} from '../../wire/member.ts'
+import { type ListedMember, type Member, type MemberList, seatsOf, standbysOf, zonesOf } from '../../wire/member.ts'
+import { isLeaving } from '../../wire/member-state.ts'
 import { isEmptied, refusalOfCandidate, withDeparture, withMember, withoutMember } from './list.ts'
 import { sameNodes } from './replica-change.ts'
 
@@ -36,9 +30,9 @@ export interface ClusterState {
  * Returns the next list of members: without a node that has left, or with a node that wants to join. Undefined if there
  * is neither.
  */
-export function nextList(state: ClusterState, candidates: readonly ZonedMember[]): MemberList | undefined {
+export function nextList(state: ClusterState, candidates: readonly ListedMember[]): MemberList | undefined {
   const { list } = state
-  const gone = list.members.find((member) => member.departure !== undefined && countReplicas(state, member) === 0)
+  const gone = list.members.find((member) => isLeaving(member) && countReplicas(state, member) === 0)
   if (gone !== undefined) return withoutMember(list, gone)
   // A new node must wait until the meta group has forgotten the earlier node of its name, and how much of the log that
   // node had.
@@ -61,11 +55,11 @@ export function listWithoutEmptied(
 ): MemberList | undefined {
   const { list } = state
   const [emptied, another] = candidates.filter(
-    (candidate) => isEmptied(list, candidate) && keepersOf(list).includes(candidate.node as NodeId),
+    (candidate) => isEmptied(list, candidate) && seatsOf(list).includes(candidate.node as NodeId),
   )
   if (emptied === undefined || another !== undefined) return
   const others = list.members.filter(({ node }) => node !== emptied.node)
-  const areWell = others.every(({ node, departure }) => departure === undefined && isAlive(node as NodeId))
+  const areWell = others.every((member) => !isLeaving(member) && isAlive(member.node as NodeId))
   return areWell && !isNeeded(state, emptied.node as NodeId) ? withDeparture(list, emptied.node, 'replaced') : undefined
 }
 
@@ -98,11 +92,12 @@ export function countReplicas(state: ClusterState, { node }: ListedMember): numb
 /**
  * Returns the shard map for the present members; undefined if its replicas are in place already. The founders keep the
  * places of the first shard map until the members change. A member that is away keeps the replicas that it has, and gets
- * no new ones if there is another place for them. If only leaders differ, an operator has chosen them.
+ * no new ones if there is another place for them. If only leaders differ, an operator has chosen them. Each
+ * stand-by has a replica of every group.
  */
 export function nextShardMap(state: ClusterState): ShardMap | undefined {
   const { list, shardMap, isAway, holders } = state
-  const nodes = keepersOf(list)
+  const nodes = seatsOf(list)
   const isFirst = list.version === 0 && shardMap.epoch === 1
   if (isFirst || nodes.length === 0) return
   const present = new Map(shardMap.groups.map((placed) => [placed.group, placed]))
@@ -111,12 +106,20 @@ export function nextShardMap(state: ClusterState): ShardMap | undefined {
   const homes = homesOf(shardMap.ranges)
   const homeOf = (group: GroupId): NodeId | undefined => homes.get(group)
   const count = Math.min(list.copies, nodes.length)
-  const groups = place([...present.keys()], nodes, { count, isFit, homeOf, zones: zonesOf(list) })
-  if (groups.every(({ group, replicas }) => sameNodes(replicas, present.get(group)?.replicas ?? []))) return
+  const placed = place([...present.keys()], nodes, { count, isFit, homeOf, zones: zonesOf(list) })
+  const replicasOf = ({ group }: Placed): readonly NodeId[] => present.get(group)?.replicas ?? []
+  const keepsVoters =
+    placed.every((one) => sameNodes(one.replicas, replicasOf(one).slice(0, count))) &&
+    shardMap.groups.every(({ replicas, leader }) => replicas.indexOf(leader) < count)
+  const groups = (keepsVoters ? shardMap.groups : placed).map((one) => ({
+    ...one,
+    replicas: [...one.replicas.slice(0, count), ...standbysOf(list)],
+  }))
+  if (keepsVoters && groups.every((one) => sameNodes(one.replicas, replicasOf(one)))) return
   return { ...shardMap, epoch: shardMap.epoch + 1, groups }
 }
 
 /** The members that do not leave. */
 export function staying({ members }: MemberList): readonly NodeId[] {
-  return members.filter(({ departure }) => departure === undefined).map(({ node }) => node as NodeId)
+  return members.filter((member) => !isLeaving(member)).map(({ node }) => node as NodeId)
 }

@@ -24,7 +24,8 @@ import {
 } from '../../../format/sharding/range-plan.ts'
 import { allRanges, intervalsOf, NO_RANGES, type RangeShard, type Ranges } from '../../../format/sharding/ranges.ts'
 import { encodeShardMap, type ShardMap } from '../../../format/sharding/shard-map.ts'
-import { isKeeper, zonesOf } from '../../wire/member.ts'
+import { zonesOf } from '../../wire/member.ts'
+import { hasSeat, isMuted } from '../../wire/member-state.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedMoveRules, proposeFinishedMove, proposeMoveRules, proposeShardMap } from '../group/meta.ts'
@@ -206,12 +207,12 @@ export class RangeChanges {
   #room(): Room {
     const { groups, isAlive } = this.#ports
     const { members, copies } = groups.memberList
-    const staying = members.filter(isKeeper)
+    const staying = members.filter(hasSeat)
     const present = staying.filter(({ node, stoppedIn }) => stoppedIn === undefined && isAlive(node as NodeId))
-    const voters = staying.filter(({ isMuted }) => !isMuted)
+    const voters = staying.filter((member) => !isMuted(member))
     // A shard that began without a majority could never change its members.
     const isShort = present.length < copies && (present.length === 0 || present.length * 2 > voters.length)
-    const nodes = isShort ? staying.filter(({ isMuted }) => !isMuted || voters.length === 0) : present
+    const nodes = isShort ? staying.filter((member) => !isMuted(member) || voters.length === 0) : present
     const zones = zonesOf(groups.memberList)
     return { copies, zones, nodes: nodes.map(({ node, directory }) => ({ node: node as NodeId, directory })) }
   }

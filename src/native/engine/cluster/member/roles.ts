@@ -7,6 +7,7 @@ import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { spread } from '../../../format/sharding/zones.ts'
 import { type ListedMember, type MemberList, zonesOf } from '../../wire/member.ts'
+import { hasSeat, isLeaving, isSpare, stateAfter, type Transition } from '../../wire/member-state.ts'
 import { withDismissal, withMembers } from './list.ts'
 import { type ClusterState, countReplicas } from './plan.ts'
 import type { StopNeed } from './request.ts'
@@ -22,6 +23,10 @@ export interface RoleSettings {
 export interface Attendance extends RoleSettings {
   /** Whether a member answers, and has room on its disk. */
   readonly isAble: (node: NodeId) => boolean
+  /** Whether the members beside the voters can be stand-bys, which needs automatic roles and level 6. Default: false. */
+  readonly hasStandbys?: boolean
+  /** Whether a member has loaded a whole copy of the data. Default: none has. */
+  readonly hasCopy?: (node: NodeId) => boolean
   /** Whether a node with this member's name and another data directory asks to join. */
   readonly isEmptied: (node: NodeId) => boolean
   /** Whether a member that does not answer still reaches others, through which it serves its calls. */
@@ -41,41 +46,77 @@ const RESTART_MS: Millis = 30_000
 const SHRINK_MS: Millis = 300_000
 
 /** Whether a member can take data and votes now. */
-export function isFit({ node, stoppedIn, departure }: ListedMember, isAble: Attendance['isAble']): boolean {
-  return stoppedIn === undefined && departure === undefined && isAble(node as NodeId)
+export function isFit(member: ListedMember, isAble: Attendance['isAble']): boolean {
+  return member.stoppedIn === undefined && !isLeaving(member) && isAble(member.node as NodeId)
+}
+
+export type Entry = Pick<ListedMember, 'state' | 'joinedIn'>
+
+/** Returns the state with which a node joins. As the newest member, it begins to copy the data at once. */
+export function entryOf({ version }: MemberList, { choosesRoles, hasStandbys }: Partial<Attendance>): Entry {
+  return hasStandbys ? { state: 'standby', joinedIn: version + 1 } : { state: choosesRoles ? 'spare' : 'voter' }
 }
 
 /** Returns the list with the roles that the members should have now; undefined if they have them. */
 export function withRoles(state: ClusterState, attendance: Attendance): MemberList | undefined {
-  const { isAble, need } = attendance
-  const keepers = chooseKeepers(state, attendance)
-  if (!keepers.some(({ node }) => isAble(node as NodeId))) return
-  const takesVotes = need === 'votes' && keepers.some((member) => isFit(member, isAble))
-  return withMembers(state.list, (member) => ({
-    isSpare: member.departure === undefined ? !keepers.includes(member) || undefined : member.isSpare,
-    isMuted: isFit(member, isAble) ? undefined : takesVotes || member.isMuted,
-  }))
+  const { isAble, need, hasStandbys } = attendance
+  const members = state.list.members.filter((member) => !isLeaving(member) && !isLost(member, attendance))
+  const voters = chooseVoters(members, state, attendance)
+  if (!voters.some(({ node }) => isAble(node as NodeId))) return
+  const others = hasStandbys ? members.filter((member) => !voters.includes(member)) : []
+  const standbys = chooseStandbys(others, state.list.copies, attendance)
+  const takesVotes = need === 'votes' && voters.some((member) => isFit(member, isAble))
+  const roleOf = (member: ListedMember): Transition =>
+    voters.includes(member) ? 'promote' : standbys.includes(member) ? 'standBy' : 'release'
+  return withMembers(state.list, (member) => {
+    if (isFit(member, isAble)) return { state: stateAfter(member, 'unmute', roleOf(member)) }
+    return { state: takesVotes ? stateAfter(member, roleOf(member), 'mute') : stateAfter(member, roleOf(member)) }
+  })
 }
 
 /** Prefers the members that have the data, so that it moves only for a reason. */
-function chooseKeepers(state: ClusterState, attendance: Attendance): readonly ListedMember[] {
+function chooseVoters(members: readonly ListedMember[], state: ClusterState, attendance: Attendance): ListedMember[] {
   const { list, isAway } = state
-  const { isAble, choosesRoles, silentMs } = attendance
-  const members = list.members.filter((member) => member.departure === undefined && !isLost(member, attendance))
+  const { isAble, choosesRoles, silentMs, need } = attendance
   const fit = members.filter((member) => isFit(member, isAble))
   const missing = members
-    .filter((member) => !member.isSpare && !fit.includes(member))
+    .filter((member) => hasSeat(member) && !fit.includes(member))
     .sort((one, other) => silentMs(one.node as NodeId) - silentMs(other.node as NodeId))
-  const replaced = attendance.need === undefined ? overdue(missing, state, attendance) : missing
+  const heirs = inLine(fit.filter((member) => !hasSeat(member) && (choosesRoles || !isAway(member.node as NodeId))))
+  // A stand-by with a copy takes a vote at once, because no data moves.
+  const ready = heirs.filter((member) => keepsCopy(member, attendance))
+  const late = need === undefined ? overdue(missing, state, attendance) : missing
+  const replaced = missing.filter((member, at) => late.includes(member) || at >= missing.length - ready.length)
   const wanted = [
-    ...fit.filter(({ isSpare }) => !isSpare),
+    ...fit.filter(hasSeat),
     ...missing.filter((member) => !replaced.includes(member)),
-    ...fit.filter(({ node, isSpare }) => isSpare && (choosesRoles || !isAway(node as NodeId))),
+    ...new Set([...ready, ...heirs]),
   ].map(({ node }) => node)
   // Without enough others, a missing member keeps its place. It may return with its data.
   const chosen = [...spread(wanted, zonesOf(list)), ...replaced.map(({ node }) => node)]
   chosen.splice(choosesRoles ? list.copies : Math.max(list.copies, wanted.length))
   return members.filter(({ node }) => chosen.includes(node))
+}
+
+/**
+ * Deploys stop the oldest members, so the newest keep copies. An older one keeps its copy until these have theirs, and a
+ * missing one until it is overdue.
+ */
+function chooseStandbys(others: readonly ListedMember[], count: number, attendance: Attendance): ListedMember[] {
+  const mayStay = (member: ListedMember): boolean => !isSpare(member) && !isLate(member, attendance)
+  const line = inLine(others.filter((member) => isFit(member, attendance.isAble) || mayStay(member)))
+  return [...line.slice(0, count), ...line.filter((member) => keepsCopy(member, attendance)).slice(0, count)]
+}
+
+/** Orders members by their claim to a copy: the newest come first, and the spares last. */
+function inLine(members: readonly ListedMember[]): readonly ListedMember[] {
+  return members.toSorted(
+    (one, other) => Number(isSpare(one)) - Number(isSpare(other)) || (other.joinedIn ?? 0) - (one.joinedIn ?? 0),
+  )
+}
+
+function keepsCopy(member: ListedMember, { hasStandbys, hasCopy }: Attendance): boolean {
+  return hasStandbys === true && !isSpare(member) && hasCopy?.(member.node as NodeId) === true
 }
 
 /** Whether a member loses its place even if no other can take it. */
@@ -102,7 +143,7 @@ function overdue(missing: readonly ListedMember[], state: ClusterState, attendan
   if (attendance.choosesRoles || late.length === 0) return late
   const present = list.members.filter(({ node }) => !isAway(node as NodeId))
   const isChanging =
-    list.members.some((one) => one.departure !== undefined || (one.isSpare && hasShards(state, one))) ||
+    list.members.some((one) => isLeaving(one) || (isSpare(one) && hasShards(state, one))) ||
     shardMap.groups.some(({ group }) => replicas(group) === undefined)
   return attendance.isUpgrading || isChanging || present.length < list.copies ? [] : late.slice(-1)
 }
@@ -129,7 +170,7 @@ export function withoutGone(state: ClusterState, attendance: Attendance): Member
     const isGone = isEmptied(node) || (!isRelayed(node) && (hasStopped || (choosesRoles && isLate(member, attendance))))
     // Each of two acceptors has all registers, so the other one can go on alone.
     const hasTwin = acceptors.length === 2 && acceptors.some(isAble)
-    const isIdle = member.isSpare && member.departure === undefined && (hasTwin || !acceptors.includes(node))
+    const isIdle = isSpare(member) && (hasTwin || !acceptors.includes(node))
     return isGone && isIdle && countReplicas(state, member) === 0
   })
   return gone && withDismissal(list, gone)

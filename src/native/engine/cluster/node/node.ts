@@ -110,9 +110,14 @@ export class ClusterNode {
     this.#parts.stop.announce(timeoutMs)
   }
 
-  /** Calls `done` when the stop of this node costs no majority, or after `timeoutMs`. */
+  /** Calls `done` when the stop of this node costs no majority or a last backup has its data, or after `timeoutMs`. */
   release(timeoutMs: Millis, done: () => void): void {
     this.#parts.stop.release(timeoutMs, done)
+  }
+
+  /** Whether this node has left the only copy of data behind without a last backup. */
+  get isUnsaved(): boolean {
+    return this.#parts.stop.isUnsaved
   }
 
   /** Like `release`, and then transfers each leadership to another node that can take it. */

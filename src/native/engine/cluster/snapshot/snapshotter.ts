@@ -14,6 +14,7 @@ import {
   type CompactionLimits,
   DEFAULT_COMPACTION,
   decideSnapshot,
+  entriesBetween,
   type GroupFacts,
   type SnapshotDecision,
 } from '../../host/snapshot-policy.ts'
@@ -272,7 +273,7 @@ export class Snapshotter {
    * that is slower than the writes never catches up, and must not fill this node's disk or memory.
    */
   #firstNeeded(group: Group, bytes: number): LogIndex {
-    const most = group.applied.index - KEPT_SNAPSHOTS * this.#limits.entriesBetween
+    const most = group.applied.index - KEPT_SNAPSHOTS * entriesBetween(this.#limits, bytes)
     return Math.max(group.caughtUp(this.#ports.fullPeers?.() ?? []), firstWithin(group, bytes), most)
   }
 

@@ -5,7 +5,8 @@ import type { KeyPoint } from '../../../../base/key/key-interval.ts'
 import type { ClusterPlan } from '../../../../native/engine/cluster/recovery/cluster-recovery.ts'
 import type { WrittenKey } from '../../../../native/engine/cluster/recovery/written-keys.ts'
 import type { Recovery } from '../../../../native/engine/cluster/rescue/recovery-plan.ts'
-import { currentOperator, newDirectoryName, withIdleDirectory } from '../../../../platform/disk/idle-directory.ts'
+import { currentOperator, withIdleDirectory } from '../../../../platform/disk/idle-directory.ts'
+import { newDirectoryName } from '../../../../platform/disk/storage.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
 import {
   addressesOf,

@@ -87,6 +87,8 @@ export class Announcer implements NodePart {
       keepsData: leaderless.keepsData(),
       isReady: isDiskWell && !isBehind && groups.loaded === 1 && this.#hasArrived,
       isCurrent: readiness.hasCaughtUp() || groups.wereCurrent,
+      // A new range shard does not make the copy partial, because its keys come from other shards.
+      hasCopy: settings.choosesRoles === true && groups.isKeeper && (readiness.hasCopy() || groups.hasCopy),
       isDiskFull: this.#context.isDiskFull,
       isBehind,
       meta: groups.meta,

@@ -7,6 +7,7 @@ import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { STRICT_LEVEL } from '../../../../format/command/level.ts'
+import type { Placed } from '../../../../format/sharding/placement.ts'
 import { homesOf } from '../../../../format/sharding/ranges.ts'
 import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
@@ -94,8 +95,17 @@ export class LeaderPlacement implements NodePart {
     const near = leaders.filter((node) => node === self || this.#transport.liveness.isInContact(node))
     const former = this.hub
     const hub = near.find((node) => node === this.#decider) ?? near[0]
-    this.hub = mayGather && !this.#spreading.isSpread ? hub : undefined
+    this.hub = mayGather && !this.#spreading.isSpread && !this.#isPaced ? hub : undefined
     return this.hub !== former
+  }
+
+  /** Whether replicas move under a limit. The limit is for each node, so several leaders finish sooner than one. */
+  get #isPaced(): boolean {
+    const groups = this.#groups
+    const { bytesPerSecond, isPaused } = groups.pace.rules
+    const isMoving = ({ group, replicas }: Placed): boolean =>
+      replicas.some((node) => !groups.holders(group).includes(node))
+    return bytesPerSecond !== undefined && !isPaused && groups.shardMap?.groups.some(isMoving) === true
   }
 
   #measure(workedMs: Millis): void {

@@ -202,7 +202,8 @@ export class Leaders {
     const settleMs = Math.min(SETTLE_MS, timeoutMs / 2)
     const step = (): void => {
       const now = clock.now()
-      if (context.isStopped || now >= deadline || !(this.handOver(now, settleMs) || requests.hasUnreadNotes)) done()
+      if (context.isStopped || now >= deadline || !(this.handOver(now, settleMs, false) || requests.hasUnreadNotes))
+        done()
       else scheduler.at(now + DRAIN_STEP_MS, step)
     }
     step()
@@ -212,13 +213,15 @@ export class Leaders {
    * Asks other replicas to take over this node's leaderships. Returns false if no other can take any of them.
    *
    * @param settleMs how long consumers may settle their messages before a leadership moves
+   * @param needsReady whether only a replica that is ready to lead may take over, and none that stops too
    */
-  handOver(now: Millis, settleMs: Millis): boolean {
+  handOver(now: Millis, settleMs: Millis = SETTLE_MS, needsReady = true): boolean {
+    this.isDraining = true
     let isAnyLeft = false
     for (const group of this.#groups.all.values()) {
       if (!group.isLeader) continue
       const successor = this.#successorOf(group)
-      if (successor === undefined) continue
+      if (successor === undefined || (needsReady && !this.#readiness.isReady(successor))) continue
       isAnyLeft = true
       if (this.#haveSettled(group, settleMs, now)) this.#transfer(group, successor)
     }

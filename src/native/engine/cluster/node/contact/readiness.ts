@@ -4,7 +4,8 @@
  *
  * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
  * directory is complete. It also says whether the node must stay a member for its eventually consistent maps,
- * whether it leads the meta group, whether its shard map has range shards, whether its disk is full, and whether it stops.
+ * whether it leads the meta group, whether its shard map has range shards, whether its disk is full, whether it has
+ * a whole copy of the data, and how far its stop has come. Earlier versions send and read only the first byte.
  */
 
 import type { NodeId } from '../../../../../base/identity.ts'
@@ -21,13 +22,19 @@ const LEADS_META = 8
 const HAS_RANGES = 16
 const DISK_FULL = 32
 const BEHIND = 64
-const STOPS = 128
+const HAS_COPY = 256
+
+/** The steps of a stop, each with its bit. `join/orderly-stop.ts` and `join/last-backup.ts` take them. */
+const STEPS = { announced: 512, drained: 128, seals: 1024, holds: 2048, saved: 4096 } as const
+const ALL_STEPS = Object.values(STEPS).reduce((all, bit) => all | bit, 0)
+export type StopStep = keyof typeof STEPS
 
 /** The facts that a node reports about itself. */
 interface Report extends Partial<Pick<Groups, 'meta' | 'shardMap'>> {
   readonly isReady: boolean
   /** Whether each replica has had all writes of its group. The node has caught up from then on. */
   readonly isCurrent: boolean
+  readonly hasCopy?: boolean
   readonly keepsData?: boolean
   readonly isDiskFull?: boolean
   readonly isBehind?: boolean
@@ -54,13 +61,22 @@ export class Readiness implements NodePart {
   disconnected(peer: NodeId): void {
     this.#peers.delete(peer)
     this.full = this.full.filter((node) => node !== peer)
+    this.#followSeals()
   }
 
   received(peer: NodeId, frame: Uint8Array): void {
-    const report = frame[1] ?? 0
+    const report = (frame[1] ?? 0) | ((frame[2] ?? 0) << 8)
     if (!this.#peers.has(peer)) return
     this.#peers.set(peer, report)
     this.full = [...this.full.filter((node) => node !== peer), ...((report & DISK_FULL) === 0 ? [] : [peer])]
+    this.#followSeals()
+  }
+
+  /** A node holds its clients back while a peer makes the last backup. If it stops too, it never lets them in again. */
+  #followSeals(): void {
+    if (this.has('announced') && this.peersThat('saved').length > 0) this.take('saved')
+    const isFinal = this.has('saved') || (this.has('holds') && this.has('drained'))
+    this.take('holds', isFinal || this.peersThat('seals').length > 0)
   }
 
   /** Whether a member is connected, and its last report said that it is ready. */
@@ -111,17 +127,27 @@ export class Readiness implements NodePart {
     return (this.#reportOf(peer) & LEADS_META) !== 0
   }
 
-  /** Whether a connected peer is about to stop. */
-  isStopping(peer: NodeId): boolean {
-    return (this.#reportOf(peer) & STOPS) !== 0
+  /** Whether a connected peer has loaded a replica of every shard. Without a peer: whether this node has. */
+  hasCopy(peer?: NodeId): boolean {
+    return (this.#reportOf(peer) & HAS_COPY) !== 0
   }
 
-  /** Tells the peers that stand aside at once that this node stops. Returns whether there are any. */
-  announceStop(): boolean {
-    this.#report |= STOPS
-    const aside = [...this.#peers.keys()].filter((peer) => this.standsAside(peer))
-    for (const peer of aside) this.#tell(peer)
-    return aside.length > 0
+  /** Whether a connected peer has taken a step of a stop. Without a peer: whether this node has. */
+  has(step: StopStep, peer?: NodeId): boolean {
+    return (this.#reportOf(peer) & STEPS[step]) !== 0
+  }
+
+  /** Lists the connected peers that have taken a step of a stop. */
+  peersThat(step: StopStep): readonly NodeId[] {
+    return [...this.#peers.keys()].filter((peer) => this.has(step, peer))
+  }
+
+  /** Tells the peers at once that this node takes a step, or takes it back. A node that stops is not ready to lead. */
+  take(step: StopStep, isTaken = true): void {
+    if (this.has(step) === isTaken) return
+    this.#report ^= STEPS[step]
+    if (this.has('announced')) this.#report &= ~READY
+    for (const peer of this.#peers.keys()) this.#tell(peer)
   }
 
   /** Whether the shard map of this node or of a peer has range shards. */
@@ -133,13 +159,17 @@ export class Readiness implements NodePart {
   report({
     isReady,
     isCurrent,
+    hasCopy = false,
     keepsData = false,
     isDiskFull = false,
     isBehind = false,
     meta,
     shardMap,
   }: Report): void {
-    this.#report = (this.#report & STOPS) | (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent ? CAUGHT_UP : 0)
+    this.#report &= ALL_STEPS | CAUGHT_UP
+    if (isReady && !this.has('announced')) this.#report |= READY
+    if (isCurrent) this.#report |= CAUGHT_UP
+    if (hasCopy) this.#report |= HAS_COPY
     if (isDiskFull) this.#report |= DISK_FULL
     if (isBehind) this.#report |= BEHIND
     if (keepsData) this.#report |= KEEPS_DATA
@@ -154,6 +184,6 @@ export class Readiness implements NodePart {
   }
 
   #tell(peer: NodeId): void {
-    this.#transport.sendFrame(peer, Uint8Array.of(FRAME.readiness, this.#report))
+    this.#transport.sendFrame(peer, Uint8Array.of(FRAME.readiness, this.#report & 0xff, this.#report >> 8))
   }
 }

@@ -2,7 +2,8 @@
 
 import { MEMBERS_LIMIT } from '../../../../../base/limit.ts'
 import type { Introduction as Whole } from '../../../wire/introduction.ts'
-import { isKeeper, listOf, type Member, type MemberList } from '../../../wire/member.ts'
+import { listOf, type Member, type MemberList } from '../../../wire/member.ts'
+import { isKeeper } from '../../../wire/member-state.ts'
 import { isEmptied, isListed, refusalOfCandidate, removalOf, sameMember, sameMembers } from '../../member/list.ts'
 
 /** The fields of a node's introduction (its first message to a peer) that matter for the members of a cluster. */

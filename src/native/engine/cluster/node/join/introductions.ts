@@ -13,7 +13,8 @@ import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
 import type { Zones } from '../../../../format/sharding/zones.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import { type Introduction, readIntroduction } from '../../../wire/introduction.ts'
-import { hasZones, keepersOf, type Member, type MemberList } from '../../../wire/member.ts'
+import { hasZones, type Member, type MemberList, seatsOf } from '../../../wire/member.ts'
+import { hasSeat, isLeaving } from '../../../wire/member-state.ts'
 import type { Groups } from '../../group/groups.ts'
 import { isListed, sameMember } from '../../member/list.ts'
 import type { Transport } from '../contact/transport.ts'
@@ -22,6 +23,7 @@ import type { NodeSettings } from '../shared/settings.ts'
 import { Founding, type Verdict } from './founding.ts'
 import { type Incarnation, meetIncarnation } from './incarnation.ts'
 import { checkManifest, hasForgotten, type Manifest, type StoredManifest } from './manifest.ts'
+import { Rivals } from './rivals.ts'
 
 interface IntroductionParts {
   readonly manifest: StoredManifest
@@ -45,6 +47,7 @@ export class Introductions implements NodePart {
   readonly #groups: Groups
   readonly #settings: NodeSettings
   readonly #founding: Founding
+  readonly #rivals: Rivals
   readonly #received = new Map<NodeId, Introduction>()
   /** The highest level that this node can execute. */
   readonly #level: Level
@@ -67,6 +70,7 @@ export class Introductions implements NodePart {
     this.#manifest = manifest
     this.#transport = transport
     this.#groups = groups
+    this.#rivals = new Rivals(ports.clock)
     this.#level = settings.level ?? LEVEL
     expectLevel('this data directory is of a cluster', manifest.facts.level, this.#level)
     const { node, directory, address, shards, choosesRoles, join } = settings
@@ -141,7 +145,18 @@ export class Introductions implements NodePart {
 
   connected(node: NodeId): void {
     this.#mute.add(node)
-    this.#transport.introduce(node, this.#own)
+    this.#transport.introduce(node, { ...this.#own, isStalled: this.isStalled || undefined })
+  }
+
+  /** Whether this node has a cluster, and reaches no leader of its meta group. */
+  get isStalled(): boolean {
+    const leader = this.#groups.meta?.leader
+    return this.#isFounded && leader !== this.#ports.self && (leader === undefined || !this.#transport.isUp(leader))
+  }
+
+  /** Another cluster that this node has lately met. */
+  get rival(): Rivals['present'] {
+    return this.#rivals.present
   }
 
   disconnected(node: NodeId): void {
@@ -160,6 +175,7 @@ export class Introductions implements NodePart {
     this.#mute.delete(from)
     const verdict = this.#founding.meet(introduction)
     const { hasMetCluster, membership, members } = this.#founding
+    if (membership.founded) this.#rivals.meet(introduction, membership.founders)
     if (hasMetCluster && !this.#manifest.facts.hasMetCluster)
       this.#manifest.remember({ hasMetCluster, membership, members }, () => this.introduceAgain())
     if (verdict.type !== 'excluded') this.#excludedSince = undefined
@@ -263,8 +279,8 @@ export class Introductions implements NodePart {
     for (const node of dismissed) if (this.#transport.isTrusted(node)) this.#ports.network.disconnect(node)
     for (const { node } of gone)
       this.#ports.observe({ type: dismissed.includes(node as NodeId) ? 'dismissed' : 'removed', node: node as NodeId })
-    const keepers = keepersOf(members)
-    if (members.members.some(({ isSpare }) => isSpare) && keepers.join() !== keepersOf(before).join())
+    const keepers = seatsOf(members)
+    if (members.members.some((one) => !hasSeat(one) && !isLeaving(one)) && keepers.join() !== seatsOf(before).join())
       this.#ports.observe({ type: 'roles', keepers })
   }
 

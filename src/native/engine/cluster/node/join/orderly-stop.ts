@@ -3,7 +3,7 @@
  * two nodes that stop at once never count on each other.
  */
 
-import type { NodeId } from '../../../../../base/identity.ts'
+import { META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { STRICT_LEVEL } from '../../../../format/command/level.ts'
 import { majorityOf } from '../../../protocol/raft/quorum.ts'
@@ -19,6 +19,7 @@ import type { Leaders } from '../contact/leaders.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { NodeContext } from '../shared/context.ts'
+import { LastBackup } from './last-backup.ts'
 
 interface StopParts {
   readonly transport: Transport
@@ -37,14 +38,27 @@ interface StopParts {
 const [ASK_MS, LOOK_MS] = [100, 10]
 /** How long the node waits before data moves: all others may be about to stop too. */
 const GRACE_MS: Millis = 1000
-/** How long before its deadline the node gives up its votes without successors. */
-const LAST_RESORT_MS: Millis = 5000
+/** When the node gives up its votes without successors. Some platforms kill it five seconds after their signal. */
+const VOTES_MS: Millis = 2000
+/** How long before its deadline the node stops waiting for others, and makes the last backup. */
+const BACKUP_MS: Millis = 5000
 /** How long the node still answers the writes that a peer with a full disk has passed on to it. */
 const DETOUR_MS: Millis = 500
 
+/** The times of a stop whose program has ended. */
+interface Release {
+  /** Eventually consistent maps are handed over with all writes up to this time. */
+  readonly since: Millis
+  readonly backupAt: Millis
+  readonly deadline: Millis
+}
+
 export class OrderlyStop {
+  /** Whether this node has left the only copy of data behind, on a disk that may vanish. */
+  isUnsaved = false
   readonly #context: NodeContext
   readonly #parts: StopParts
+  readonly #lastBackup: LastBackup
   /** From when on the node asks the others to take over each of its duties. */
   #asksFrom: Record<StopNeed, Millis> | undefined
   #reported: StopNeed | undefined
@@ -53,39 +67,69 @@ export class OrderlyStop {
   constructor(context: NodeContext, parts: StopParts) {
     this.#context = context
     this.#parts = parts
+    this.#lastBackup = new LastBackup(context, parts)
   }
 
-  /** Tells the cluster that this node stops within `timeoutMs`. The node goes on serving. */
+  /** Tells the cluster that this node stops within `timeoutMs`, and hands over its duties. The node goes on serving. */
   announce(timeoutMs: Millis): void {
     const now = this.#context.ports.clock.now()
     const before = this.#asksFrom
-    const lastResort = now + Math.max(timeoutMs - LAST_RESORT_MS, timeoutMs / 3)
     this.#asksFrom = {
       copies: before?.copies ?? now + Math.min(GRACE_MS, timeoutMs / 10),
-      votes: Math.min(before?.votes ?? Infinity, lastResort),
+      votes: Math.min(before?.votes ?? Infinity, now + Math.min(VOTES_MS, timeoutMs / 3)),
     }
+    this.#parts.readiness.take('announced')
     if (before === undefined) this.#context.ports.guard(() => this.#ask())
   }
 
   /** Calls `done` when the others can go on without this node, when waiting cannot help, or after `timeoutMs`. */
   release(timeoutMs: Millis, done: () => void): void {
-    const { clock, scheduler, observe } = this.#context.ports
-    const deadline = clock.now() + timeoutMs
-    const hasDetours = !this.#isReleased && this.#parts.readiness.announceStop()
-    const since = clock.now() + (hasDetours ? Math.min(DETOUR_MS, timeoutMs / 2) : 0)
+    const { clock, scheduler, backups } = this.#context.ports
+    const { readiness, groups } = this.#parts
+    const now = clock.now()
+    const hasDetours = groups.members.some((node) => readiness.standsAside(node))
+    const reserveMs = backups !== undefined && this.#lastBackup.isWanted ? Math.min(BACKUP_MS, (2 * timeoutMs) / 3) : 0
+    const since = now + (hasDetours ? Math.min(DETOUR_MS, timeoutMs / 2) : 0)
+    const release = { since, backupAt: now + timeoutMs - reserveMs, deadline: now + timeoutMs }
     const look = (): void => {
-      const isAwaited = this.#hasHeirs && !this.#isDispensable(since)
-      if (isAwaited && clock.now() < deadline) {
-        scheduler.at(clock.now() + LOOK_MS, look)
-        return
-      }
-      if (isAwaited && this.#isNeededBy(this.#heirs)) observe({ type: 'stop', step: 'late', missing: this.#missing })
-      this.#isReleased = true
-      done()
+      this.#isReleased ||= clock.now() >= since && this.#mayEnd(release)
+      if (this.#isReleased) done()
+      else scheduler.at(clock.now() + LOOK_MS, look)
     }
     this.announce(timeoutMs)
-    if (hasDetours) scheduler.at(since, look)
-    else look()
+    readiness.take('drained')
+    backups?.halt()
+    look()
+  }
+
+  #mayEnd({ since, backupAt, deadline }: Release): boolean {
+    const { ports, isStopped } = this.#context
+    const now = ports.clock.now()
+    const isAwaited = this.#hasHeirs && !this.#isDispensable(since)
+    if (isAwaited && now < backupAt) return false
+    if (!isStopped && this.#lastBackup.isWanted && this.#leavesData) {
+      const urgency = now >= deadline ? 'late' : now >= backupAt ? 'soon' : 'none'
+      const outcome = this.#lastBackup.step(urgency, this.#working.flatMap(votersOf).every(this.#isServing))
+      if (outcome === 'waiting') return false
+      this.isUnsaved = outcome !== 'saved'
+      ports.observe({ type: 'last-backup', failure: outcome === 'saved' ? undefined : outcome.failure })
+      return true
+    }
+    if (isAwaited && now < deadline) return false
+    if (isAwaited && this.#isNeededBy(this.#heirs))
+      ports.observe({ type: 'stop', step: 'late', missing: this.#missing })
+    return true
+  }
+
+  /** Whether the members that stay lack the data of a shard, or cannot serve it without this node. */
+  get #leavesData(): boolean {
+    const { groups } = this.#parts
+    const heirs = this.#heirs
+    const isOnlyCopy = ({ id, core }: Group): boolean =>
+      id !== META_GROUP &&
+      !core.isNew &&
+      ![...groups.holders(id), ...core.configuration.incoming].some((node) => heirs.includes(node))
+    return this.#isNeededBy(heirs) || this.#working.some(isOnlyCopy)
   }
 
   #ask(): void {
@@ -93,6 +137,7 @@ export class OrderlyStop {
     const { groups, members, leaders, requests } = this.#parts
     if (this.#isReleased) return
     ports.scheduler.at(ports.clock.now() + ASK_MS, () => ports.guard(() => this.#ask()))
+    leaders.handOver(ports.clock.now())
     if (!this.#isSteered) return
     const need = this.#need
     if (need === undefined && this.#isAnnounced) return
@@ -119,7 +164,7 @@ export class OrderlyStop {
     if (this.#isReleased || isStopped || level < STRICT_LEVEL || shardMap === undefined) return false
     const fewest = settings.choosesRoles ? 1 : Math.min(DEFAULT_COPIES, list.copies)
     if (this.#listed === undefined || list.members.length <= fewest) return false
-    return meta !== undefined && votersOf(meta).every((voters) => this.#isServing(voters))
+    return meta !== undefined && votersOf(meta).every(this.#isServing)
   }
 
   get #hasHeirs(): boolean {
@@ -142,7 +187,8 @@ export class OrderlyStop {
   /** The other members that are up, and stay. */
   get #heirs(): readonly NodeId[] {
     const { groups, transport, readiness } = this.#parts
-    const isAble = (node: NodeId): boolean => transport.isUp(node) && !readiness.standsAside(node)
+    const isAble = (node: NodeId): boolean =>
+      transport.isUp(node) && !readiness.standsAside(node) && !readiness.has('announced', node)
     return groups.memberList.members.filter((member) => isFit(member, isAble)).map(({ node }) => node as NodeId)
   }
 
@@ -168,10 +214,9 @@ export class OrderlyStop {
 
   /** Whether a group or the registers have a majority now, and would lose it if only these nodes were left. */
   #isNeededBy(others: readonly NodeId[]): boolean {
-    const { groups, leaderless } = this.#parts
+    const { leaderless } = this.#parts
     const { present = [], next = [] } = leaderless.registers.acceptors ?? {}
-    const working = [...groups.all.values()].filter(({ isStopped, failure }) => !isStopped && failure === undefined)
-    return [...working.flatMap(votersOf), ...[present, next].map((all) => all.map(({ node }) => node))].some(
+    return [...this.#working.flatMap(votersOf), ...[present, next].map((all) => all.map(({ node }) => node))].some(
       (voters) =>
         voters.includes(this.#context.ports.self) &&
         this.#isServing(voters) &&
@@ -179,9 +224,12 @@ export class OrderlyStop {
     )
   }
 
-  #isServing(voters: readonly NodeId[]): boolean {
-    return isMajority(voters, (node) => node === this.#context.ports.self || this.#parts.transport.isUp(node))
+  get #working(): readonly Group[] {
+    return [...this.#parts.groups.all.values()].filter(({ isStopped, failure }) => !isStopped && failure === undefined)
   }
+
+  readonly #isServing = (voters: readonly NodeId[]): boolean =>
+    isMajority(voters, (node) => node === this.#context.ports.self || this.#parts.transport.isUp(node))
 }
 
 /** Lists each set of voters that a group may need. A change that is not committed can still be undone. */

@@ -182,7 +182,7 @@ export class Survivor {
       return
     }
     if (fresh.length > 0) {
-      const gone = { directory: LOST_DIRECTORY, departure: 'replaced' } as const
+      const gone = { directory: LOST_DIRECTORY, state: 'replaced' } as const
       const members = list.members.map((member) => (nodes.includes(member.node) ? { ...member, ...gone } : member))
       const next = { ...list, version: version + LATER, members }
       groups.follow(next)

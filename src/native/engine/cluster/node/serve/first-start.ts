@@ -1,4 +1,4 @@
-/** Keeps programs away from the data of a new cluster until it has restored its backup. */
+/** Keeps programs away from the data while a new cluster restores its backup, and while one that stops makes its last. */
 
 import { restoringReason } from '../../../../../contract/model/backup.ts'
 import type { ClusterStatus } from '../../../../../contract/model/status.ts'
@@ -13,6 +13,8 @@ const WITHOUT_DATA: ReadonlySet<number> = new Set(
   ),
 )
 
+const SEALED = 'the nodes of this cluster stop, and make their last backup: try again when new ones have started'
+
 export function withBackups(status: ClusterStatus, backups: BackupPort | undefined): ClusterStatus {
   if (backups === undefined) return status
   const accepts = { strong: 'none', stale: 'none', eventual: false, paxos: false } as const
@@ -20,8 +22,9 @@ export function withBackups(status: ClusterStatus, backups: BackupPort | undefin
 }
 
 /** Refuses a request that would read or write data, and returns whether it has. Clients ask again by themselves. */
-export function holdBack(source: Source, { id, operation }: Request, backups: BackupPort): boolean {
+export function holdBack(source: Source, { id, operation }: Request, backups: BackupPort | undefined): boolean {
   if (source.isOfBackups || WITHOUT_DATA.has(operation)) return false
-  source.reply(id, REPLY.refused, refusal('UNREACHABLE', restoringReason(backups.status)))
+  const reason = backups?.isRestoring === true ? restoringReason(backups.status) : SEALED
+  source.reply(id, REPLY.refused, refusal('UNREACHABLE', reason))
   return true
 }

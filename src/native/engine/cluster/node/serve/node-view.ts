@@ -4,9 +4,11 @@ import { ByteReader } from '../../../../../base/binary/bytes.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import type { Acceptance, MemberStatus } from '../../../../../contract/model/status.ts'
+import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
 import { servingGroups } from '../../../../format/sharding/shard-map.ts'
 import { ONLY_WHEN_CUT_OFF } from '../../../../format/wire/request.ts'
-import { unmuted } from '../../../wire/member.ts'
+import { mutedOf, votersAmong } from '../../../wire/member.ts'
+import { isKeeper } from '../../../wire/member-state.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import { isFit } from '../../member/roles.ts'
@@ -60,16 +62,36 @@ export function downShardsOf(view: NodeView): readonly number[] {
   return (shardMap?.shards ?? []).flatMap((id, shard) => (hasQuorums(view, [id]) ? [] : shard))
 }
 
-/** Whether this node is new, and lacks a shard that has no second copy on the members that stay. */
+/** Whether a platform must wait before it takes this node for a replacement of an older one. */
 export function awaitsCopy(view: NodeView): boolean {
   const { settings, groups } = view
-  if (!settings.choosesRoles || settings.generation > 1 || groups.pace.rules.isPaused) return false
-  const { members, copies } = groups.memberList
+  if (groups.loaded < 1) return true
+  if (!settings.choosesRoles) return false
   const isAble = (node: NodeId): boolean => memberState(view, node) === 'up' && !view.disk.isFullAt(node)
+  const { members, copies } = groups.memberList
   const staying = members.filter((member) => isFit(member, isAble))
+  if (groups.level >= STANDBY_LEVEL && groups.isKeeper) return !view.readiness.hasCopy() && !groups.hasCopy
+  if (settings.generation > 1) return false
+  if (groups.level >= STANDBY_LEVEL) {
+    // Newer nodes have taken this one's place as a stand-by, so it waits for their copies.
+    const { joinedIn: own = 0 } = members.find(({ node }) => node === settings.node) ?? {}
+    const newer = staying.filter((member) => isKeeper(member) && (member.joinedIn ?? 0) >= own)
+    return newer.length === 0 || newer.some(({ node }) => !view.readiness.hasCopy(node as NodeId))
+  }
+  // Until an upgrade from 0.4.0 is over, the cluster has no stand-bys, and can only keep a second copy.
   const isScarce = (id: GroupId): boolean =>
+    groups.configurationOf(id) === undefined &&
     staying.filter(({ node }) => groups.holders(id).includes(node as NodeId)).length < Math.min(2, copies)
-  return servingGroups(groups.shardMap).some((id) => groups.configurationOf(id) === undefined && isScarce(id))
+  return !groups.pace.rules.isPaused && servingGroups(groups.shardMap).some(isScarce)
+}
+
+/** Lists the members that are up, and have data of a group. */
+export function survivorsOf(view: NodeView, id: GroupId): readonly NodeId[] {
+  const { groups, readiness, settings } = view
+  const known = [...groups.holders(id), ...(groups.configurationOf(id)?.incoming ?? [])]
+  const hasData = (node: NodeId): boolean =>
+    node === settings.node ? groups.configurationOf(id) !== undefined : known.includes(node) || readiness.hasCopy(node)
+  return groups.members.filter((node) => memberState(view, node) !== 'down' && hasData(node))
 }
 
 /**
@@ -94,8 +116,8 @@ export function acceptanceOf(view: NodeView): Acceptance {
   const owners = [...new Set(servingGroups(groups.shardMap))]
   const isLed = (id: GroupId): boolean => {
     const leader = leaders.leaderOf(id)
-    if (waitsForRoom(view, id)) return false
-    return leader !== undefined && memberState(view, leader) === 'up' && hasQuorum(view, votersOf(view, id))
+    if (leader === undefined || waitsForRoom(view, id) || !hasLoaded(view, leader, id)) return false
+    return memberState(view, leader) === 'up' && hasQuorum(view, votersOf(view, id))
   }
   const isReadable = (id: GroupId): boolean =>
     groups.get(id)?.failure === undefined && replicasOf(view, id).some((node) => memberState(view, node) === 'up')
@@ -113,12 +135,18 @@ export function acceptanceOf(view: NodeView): Acceptance {
   }
 }
 
+/** A node can win an election while it still loads its data, and then refuses calls. */
+function hasLoaded({ groups, readiness, settings }: NodeView, leader: NodeId, id: GroupId): boolean {
+  if (leader === settings.node) return groups.get(id)?.isLoaded === true
+  return readiness.isReady(leader) || readiness.hasCaughtUp(leader)
+}
+
 /** Whether a group has no majority without a full node that is behind. That node votes, but confirms no new entry. */
 function waitsForRoom(view: NodeView, id: GroupId): boolean {
   const { groups, readiness, settings } = view
   const isOut = (node: NodeId): boolean => readiness.isCrowdedOut(node === settings.node ? undefined : node)
   if (id === META_GROUP || !groups.members.some(isOut)) return false
-  const voters = groups.configurationOf(id)?.incoming ?? unmuted(groups.memberList, groups.holders(id))
+  const voters = groups.configurationOf(id)?.incoming ?? reportedVoters(groups, id)
   const well = voters.filter((node) => !isOut(node) && memberState(view, node) === 'up')
   return voters.some(isOut) && 2 * well.length <= voters.length
 }
@@ -129,13 +157,27 @@ function extentOf(owners: readonly GroupId[], isSo: (id: GroupId) => boolean): A
   return count === owners.length ? 'all' : 'some'
 }
 
-function votersOf(view: NodeView, id: GroupId): Voters {
-  return (
-    view.groups.configurationOf(id) ?? {
-      incoming: unmuted(view.groups.memberList, replicasOf(view, id)),
-      outgoing: [],
-    }
-  )
+/**
+ * Returns the nodes that vote in a group. A node without a replica knows only the plan and the last report. It believes
+ * the plan while the group has a leader, because a plan alone gives no node the data.
+ */
+export function votersOf(view: NodeView, id: GroupId): Voters {
+  const { groups, leaders, settings } = view
+  const planned = replicasOf(view, id)
+  const known = groups.configurationOf(id)
+  const leader = leaders.leaderOf(id)
+  const isLed = leader !== undefined && memberState(view, leader) !== 'down'
+  // A replica that has to go may not hear of the last change of its group.
+  if (known !== undefined && (id === META_GROUP || !isLed || planned.includes(settings.node))) return known
+  if (id === META_GROUP) return { incoming: groups.electorate, outgoing: [] }
+  return { incoming: isLed ? votersAmong(groups.memberList, planned) : reportedVoters(groups, id), outgoing: [] }
+}
+
+/** Returns the voters of a group when its leader last reported its replicas. The report names them first. */
+export function reportedVoters(groups: Groups, id: GroupId): readonly NodeId[] {
+  const voters = groups.holders(id).slice(0, groups.memberList.copies)
+  const others = voters.filter((node) => !mutedOf(groups.memberList).includes(node))
+  return others.length > 0 ? others : voters
 }
 
 function replicasOf({ groups }: NodeView, id: GroupId): readonly NodeId[] {

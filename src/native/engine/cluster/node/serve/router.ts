@@ -263,7 +263,8 @@ export class NodeRouter implements NodePart {
   /** Checks a request of an application. Requests that other nodes forward were checked there. */
   #admit(source: Source, request: Request): void {
     const { backups } = this.#ports
-    if (backups?.isRestoring === true && holdBack(source, request, backups)) return
+    const isClosed = backups?.isRestoring === true || this.#parts.readiness.has('holds')
+    if (isClosed && holdBack(source, request, backups)) return
     this.#parts.inspection.activity.note(request)
     const command = commandOf(request)
     if (command !== undefined && command.length > COMMAND_LIMIT_BYTES) {

@@ -10,27 +10,27 @@ import { NO_SHARD } from '../../../../format/wire/request.ts'
 import { type RangeOwner, type ShardOwner, writeTopology } from '../../../../format/wire/topology.ts'
 import type { Configuration } from '../../../protocol/raft/message.ts'
 import { majorityOf } from '../../../protocol/raft/quorum.ts'
-import { unmuted } from '../../../wire/member.ts'
+import { type ListedMember, votersAmong, withVote } from '../../../wire/member.ts'
+import { isLeaving, isMuted } from '../../../wire/member-state.ts'
 import type { Groups } from '../../group/groups.ts'
 import { type Electorate, exposureOf } from '../../member/exposure.ts'
-import { isSettled } from '../../member/replica-change.ts'
-import { acceptanceOf, awaitsCopy, downShardsOf, hasQuorums, memberState, type NodeView } from './node-view.ts'
+import { isSettled, sameNodes } from '../../member/replica-change.ts'
+import {
+  acceptanceOf,
+  awaitsCopy,
+  downShardsOf,
+  hasQuorums,
+  memberState,
+  type NodeView,
+  reportedVoters,
+  survivorsOf,
+  votersOf,
+} from './node-view.ts'
 
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
-  const { addresses, zones } = view.introductions
-  const members = groups.memberList.members.map(
-    ({ node, departure, isSpare, isMuted }): MemberStatus => ({
-      node,
-      address: addresses.get(node) ?? '',
-      ...defined({ zone: zones.get(node) }),
-      state: stateOf(view, node as NodeId),
-      generation: view.transport.generations.get(node) ?? 0,
-      ...(isMuted ? { role: 'standby' } : isSpare && { role: 'spare' }),
-      ...(departure === undefined ? {} : { isLeaving: true }),
-      ...(view.disk.isFullAt(node as NodeId) ? { isDiskFull: true } : {}),
-    }),
-  )
+  const { zones, rival } = view.introductions
+  const members = groups.memberList.members.map((member) => memberStatus(view, member))
   return {
     cluster: settings.cluster,
     answeredBy: settings.node,
@@ -41,8 +41,27 @@ export function statusOf(view: NodeView): ClusterStatus {
     groups: groupIds(groups).flatMap((id) => groupStatus(view, id)),
     accepts: acceptanceOf(view),
     ...(awaitsCopy(view) && { awaitsCopy: true }),
+    ...defined({ rival }),
     ...migrationOf(groups),
     ...(zones.size === 0 ? {} : { criticalZones: exposureOf(electoratesOf(view), zones) }),
+  }
+}
+
+function memberStatus(view: NodeView, member: ListedMember): MemberStatus {
+  const node = member.node as NodeId
+  const { addresses, zones } = view.introductions
+  const role =
+    isMuted(member) || member.state === 'standby' ? 'standby' : member.state === 'spare' ? 'spare' : undefined
+  return {
+    node,
+    address: addresses.get(node) ?? '',
+    ...defined({ zone: zones.get(node) }),
+    state: stateOf(view, node),
+    generation: view.transport.generations.get(node) ?? 0,
+    ...defined({ role }),
+    ...(member.stoppedIn !== undefined && { isStopped: true }),
+    ...(isLeaving(member) && { isLeaving: true }),
+    ...(view.disk.isFullAt(node) && { isDiskFull: true }),
   }
 }
 
@@ -54,7 +73,7 @@ function electoratesOf({ settings, groups, leaderless }: NodeView): readonly Ele
     // A replica that has no vote, or has to give it up, may not have the last change of its group.
     const isCurrent =
       id === META_GROUP || (incoming.includes(settings.node) && groups.placed(id)?.replicas.includes(settings.node))
-    return (isCurrent ? [incoming, outgoing] : [groups.holders(id)]).map((voters) => ({ voters, serves }))
+    return (isCurrent ? [incoming, outgoing] : [reportedVoters(groups, id)]).map((voters) => ({ voters, serves }))
   })
   const { present = [], next = [] } = leaderless.registers.acceptors ?? {}
   const acceptors = [present, next].map(
@@ -131,18 +150,21 @@ function ownerOf({ groups, leaders }: NodeView, id: GroupId): ShardOwner {
 function copiesOf(groups: Groups, id: GroupId): number {
   const { incoming, outgoing = [] } = groups.configurationOf(id) ?? {}
   if (incoming !== undefined) return majorityOf(Math.max(incoming.length, outgoing.length))
-  const lists = [groups.holders(id), groups.placed(id)?.replicas ?? []]
-  return Math.ceil(Math.min(...lists.map((nodes) => unmuted(groups.memberList, nodes).length)) / 2)
+  const planned = votersAmong(groups.memberList, groups.placed(id)?.replicas ?? [])
+  return Math.ceil(Math.min(reportedVoters(groups, id).length, planned.length) / 2)
 }
 
 /** Returns the status of the group for each of its shards. */
-function groupStatus({ groups, leaders }: NodeView, id: GroupId): ClusterStatus['groups'] {
+function groupStatus(view: NodeView, id: GroupId): ClusterStatus['groups'] {
+  const { groups, leaders } = view
   const group = groups.get(id)
   const { shards: ranges, moves, spares } = groups.shardMap?.ranges ?? NO_RANGES
   const split = ranges.some((one) => one.group === id) ? undefined : moves.find((one) => one.group === id)
   const [range = split, ...others] = ranges.filter((one) => one.group === id)
   const replicas = groups.placed(id)?.replicas ?? []
-  const move = group === undefined ? undefined : moveOf(group.core.configuration, unmuted(groups.memberList, replicas))
+  const wanted = (id === META_GROUP ? withVote : votersAmong)(groups.memberList, replicas)
+  const move = group === undefined ? undefined : moveOf(group.core.configuration, wanted)
+  const votes = votesOf(view, id, replicas)
   return groups.shardsOf(id).map((shard) => ({
     group: id,
     shard: shard === NO_SHARD ? 'meta' : shard,
@@ -154,12 +176,22 @@ function groupStatus({ groups, leaders }: NodeView, id: GroupId): ClusterStatus[
     leader: leaders.leaderOf(id),
     term: group?.core.term ?? 0,
     replicas,
+    ...votes,
     ...(move === undefined ? {} : { move }),
     commitIndex: group?.core.commit ?? 0,
     appliedIndex: group?.applied.index ?? 0,
     lastIndex: group?.core.last.index ?? 0,
     ...(group?.failure === undefined ? {} : { failure: group.failure.message }),
   }))
+}
+
+/** During a change, a group needs a majority of its old and of its new voters. The status names those that lack one. */
+function votesOf(view: NodeView, id: GroupId, replicas: readonly NodeId[]): Pick<GroupStatus, 'voters' | 'survivors'> {
+  const { incoming, outgoing } = votersOf(view, id)
+  const isUp = (node: NodeId): boolean => memberState(view, node) === 'up'
+  const lost = [incoming, outgoing].find((nodes) => nodes.length > 0 && nodes.filter(isUp).length * 2 <= nodes.length)
+  const voters = lost ?? incoming
+  return { ...(!sameNodes(voters, replicas) && { voters }), ...(lost && { survivors: survivorsOf(view, id) }) }
 }
 
 /** Compares the voters of a group with the nodes that should have its replicas. */

@@ -113,10 +113,12 @@ export type NodeEvent =
   | { readonly type: 'removed'; readonly node: NodeId }
   /** The cluster has dropped a node that was gone. If that is this node, it joins again. */
   | { readonly type: 'dismissed'; readonly node: NodeId }
-  /** Other members keep the data from now on. */
+  /** Other members vote from now on. */
   | { readonly type: 'roles'; readonly keepers: readonly NodeId[] }
   /** The stop of this node would cost a majority, because these members are missing or stop too. */
   | { readonly type: 'stop'; readonly step: StopNeed | 'late'; readonly missing: readonly NodeId[] }
+  /** This node stops with the only copy of data. Without a failure, a last backup has that data. */
+  | { readonly type: 'last-backup'; readonly failure: string | undefined }
   /** The only replica of this group has given up damaged cold blocks, and goes on. */
   | { readonly type: 'evacuated'; readonly group: GroupId; readonly error: TroupeError }
   /** The parity of a snapshot has restored a damaged page. */

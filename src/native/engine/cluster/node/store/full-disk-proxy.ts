@@ -104,7 +104,7 @@ export class FullDiskProxy {
     const current = this.#others.filter((node) => !readiness.isBehind(node))
     const roomy = current.filter((node) => !readiness.standsAside(node))
     const able = roomy.length === 0 && this.isBehind ? current : roomy
-    const lasting = able.filter((node) => !readiness.isStopping(node))
+    const lasting = able.filter((node) => !readiness.has('drained', node))
     const nodes = lasting.length > 0 ? lasting : able
     if (this.#node === undefined || !nodes.includes(this.#node))
       this.#node = nodes.find((node) => readiness.isReady(node)) ?? nodes[0]

@@ -9,6 +9,7 @@ import { readWarranted } from '../../../../format/wire/warrant.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
 import { LoggedStore } from '../../../host/local-store.ts'
 import type { Voters } from '../../../protocol/raft/quorum.ts'
+import { isLeaving } from '../../../wire/member-state.ts'
 import { EventualMaps } from '../../eventual/eventual-maps.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { MajorityClock } from '../../leader/majority-clock.ts'
@@ -238,8 +239,8 @@ export class Leaderless implements NodePart {
   /** Whether this node leaves, and reaches no member that stays. The others then remove it without its new changes. */
   get #isStranded(): boolean {
     const list = this.#parts.groups.memberList
-    for (const { node, departure } of list.members) {
-      if (departure !== undefined && node === this.#ports.self)
+    for (const member of list.members) {
+      if (isLeaving(member) && member.node === this.#ports.self)
         return !staying(list).some((other) => this.#parts.transport.liveness.hasAnswered(other))
     }
     return false

@@ -14,6 +14,6 @@ test('a node can raise the number of copies, but cannot lower it', () => {
 
 test('an operator can replace a node that is being removed, but a removal does not undo a replacement', () => {
   const replaced = withDeparture(withDeparture(list, 'c', 'removed') ?? list, 'c', 'replaced') ?? list
-  expect(replaced.members.map(({ departure }) => departure)).toEqual([undefined, undefined, 'replaced'])
+  expect(replaced.members.map(({ state }) => state)).toEqual(['voter', 'voter', 'replaced'])
   expect(withDeparture(replaced, 'c', 'removed')).toBeUndefined()
 })

@@ -11,7 +11,12 @@ import { listOf, type MemberList } from '../../../../../../src/native/engine/wir
 import { withFirstRange, withPlace } from '../../../../../../src/native/format/sharding/range-plan.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
 
-const member = (node: string, directory = `directory of ${node}`) => ({ node, directory, address: `${node}:7400` })
+const member = (node: string, directory = `directory of ${node}`) => ({
+  node,
+  directory,
+  address: `${node}:7400`,
+  state: 'voter' as const,
+})
 const founders = ['a', 'b', 'c'] as NodeId[]
 const list = listOf(founders.map((node) => member(node)))
 const shardMap = createShardMap({ shards: 8 }, founders)
@@ -106,7 +111,7 @@ describe('the plan of the node that leads the meta group', () => {
 
   test('until the leader of a group has reported where its replicas are, the planner assumes that every node may have one', () => {
     const state = stateOf(list, (group) => (group === (1 as GroupId) ? undefined : (['a'] as NodeId[])))
-    const stranger = { ...member('z'), departure: undefined }
+    const stranger = member('z')
     expect(countReplicas(state, stranger)).toBe(1)
   })
 

@@ -4,12 +4,13 @@ import type { NodeId } from '../../../../../../src/base/identity.ts'
 import type { ClusterState } from '../../../../../../src/native/engine/cluster/member/plan.ts'
 import { type Attendance, withoutGone, withRoles } from '../../../../../../src/native/engine/cluster/member/roles.ts'
 import {
-  keepersOf,
   type ListedMember,
   listOf,
   mutedOf,
   readDetails,
   readMemberList,
+  seatsOf,
+  standbysOf,
   writeDetails,
   writeMemberList,
 } from '../../../../../../src/native/engine/wire/member.ts'
@@ -19,19 +20,21 @@ import { createShardMap } from '../../../../../../src/native/format/sharding/sha
 type Seen = Partial<ListedMember> & { readonly away?: number }
 type Cluster = Readonly<Record<string, Seen>>
 
-const [UP, SPARE] = [{}, { isSpare: true }] as const
+const [UP, SPARE] = [{}, { state: 'spare' }] as const
 const [AUTOMATIC, AFTER_A_MINUTE] = [{ choosesRoles: true }, { takeOverAfterMs: 60_000 }]
+
+const standby = (joinedIn: number): Seen => ({ state: 'standby', joinedIn })
 
 function view(cluster: Cluster, settings: Partial<Attendance> = {}, more: Partial<ClusterState> = {}) {
   const members = Object.entries(cluster).map(([node, { away: _away, ...member }]) => ({
     node,
     directory: `of-${node}`,
     address: '',
-    departure: undefined,
+    state: 'voter' as const,
     ...member,
   }))
   const list = { ...listOf([]), members }
-  const nodes = keepersOf(list)
+  const nodes = seatsOf(list)
   const silentMs = (node: NodeId) => 1000 * (cluster[node]?.away ?? 0)
   const places = { metaVoters: nodes, metaLearners: [], replicas: () => nodes, holders: () => nodes }
   const isAway = (node: NodeId) => silentMs(node) >= 10_000
@@ -45,7 +48,7 @@ function view(cluster: Cluster, settings: Partial<Attendance> = {}, more: Partia
 
 function keepers(...given: Parameters<typeof view>): string {
   const [state, attendance] = view(...given)
-  return keepersOf(withRoles(state, attendance) ?? state.list).join('')
+  return seatsOf(withRoles(state, attendance) ?? state.list).join('')
 }
 
 test('if several members are away for long, the others first take over the data of the one that has been away longest', () => {
@@ -91,6 +94,43 @@ test('members lose their votes for a stop only if another member stays', () => {
   expect(withRoles(...view({ a: { stoppedIn: 1 }, ...stopping }, needsVotes))).toBeUndefined()
 })
 
+/** Returns the voters and the stand-bys, if the members in `whole` have a copy. */
+function roles(cluster: Cluster, whole: string): string {
+  const hasCopy = (node: NodeId) => whole.includes(node)
+  const [state, attendance] = view(cluster, { ...AUTOMATIC, hasStandbys: true, hasCopy })
+  const list = withRoles(state, attendance) ?? state.list
+  return `${seatsOf(list).join('')} ${standbysOf(list).join('')}`
+}
+
+test('the three newest members keep copies, and older ones keep theirs until these are whole', () => {
+  const voters = { a: UP, b: UP, c: UP }
+  const cluster = {
+    ...voters,
+    d: standby(1),
+    e: standby(2),
+    f: standby(3),
+    g: standby(4),
+    h: standby(5),
+    i: standby(6),
+  }
+  expect(roles(cluster, 'abcde')).toBe('abc deghi')
+  expect(roles(cluster, 'abcdegh')).toBe('abc eghi')
+  expect(roles(cluster, 'abcdeghi')).toBe('abc ghi')
+})
+
+test('only a stand-by with a whole copy takes a vote at once, and the voter keeps its copy', () => {
+  const cluster = { a: { stoppedIn: 1 }, b: UP, c: UP, d: standby(1), e: standby(2) }
+  expect(roles(cluster, 'abc')).toBe('abc de')
+  expect(roles(cluster, 'abcd')).toBe('bcd ae')
+  expect(roles(cluster, 'abcde')).toBe('bce ad')
+})
+
+test('a spare copies nothing for a stand-by that may only restart', () => {
+  const cluster = { a: UP, b: UP, c: UP, d: { ...SPARE, joinedIn: 9 }, e: standby(2), f: standby(3) }
+  expect(roles({ ...cluster, g: { ...standby(1), away: 29 } }, 'abcef')).toBe('abc efg')
+  expect(roles({ ...cluster, g: { ...standby(1), away: 30 } }, 'abcef')).toBe('abc def')
+})
+
 test('a spare that is gone stays a member while it has a shard, a vote or registers', () => {
   const cluster = { a: UP, b: UP, c: UP, d: { ...SPARE, away: 60 } }
   const gone = ['d'] as NodeId[]
@@ -100,7 +140,7 @@ test('a spare that is gone stays a member while it has a shard, a vote or regist
 })
 
 test('a list of members keeps its roles when it is written and read', () => {
-  const [state] = view({ a: { zone: 'x' }, b: { isMuted: true, stoppedIn: 7 }, c: SPARE })
+  const [state] = view({ a: { zone: 'x' }, b: { state: 'muted', stoppedIn: 7 }, c: SPARE, e: standby(9) })
   const list = { ...state.list, dismissed: [{ node: 'd', directory: 'of-d' }] }
   const writer = new ByteWriter()
   writeMemberList(writer, list)

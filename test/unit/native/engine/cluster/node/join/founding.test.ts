@@ -90,7 +90,7 @@ describe('founding', () => {
     const d = founding('d', 0)
     a.members = {
       version: 1,
-      members: [member('a'), member('d')].map((one) => ({ ...one, departure: undefined })),
+      members: [member('a'), member('d')].map((one) => ({ ...one, state: 'voter' as const })),
       removed: [],
       copies: 3,
     }

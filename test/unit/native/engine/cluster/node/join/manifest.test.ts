@@ -21,7 +21,7 @@ const manifest = {
   foundingLevel: 6,
   incarnations,
   isOutdated: true,
-  members: { version: 2, members: [{ ...founders[0], departure: 'replaced' as const }], removed: ['n7'], copies: 5 },
+  members: { version: 2, members: [{ ...founders[0], state: 'replaced' as const }], removed: ['n7'], copies: 5 },
   left: [3 as GroupId],
   caughtUp: [4 as GroupId],
   damaged: [{ group: 5 as GroupId, confirmed: { index: 8, term: 2 } }],

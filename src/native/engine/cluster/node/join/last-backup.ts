@@ -1,0 +1,86 @@
+/**
+ * Makes the last backup of a cluster whose nodes stop, and whose disks may vanish (decision 111). No write may follow it.
+ * So one node seals the cluster, all nodes hold their clients back, and none stops before the backup is stored.
+ */
+
+import type { NodeId } from '../../../../../base/identity.ts'
+import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
+import type { Groups } from '../../group/groups.ts'
+import type { Readiness } from '../contact/readiness.ts'
+import type { Transport } from '../contact/transport.ts'
+import type { NodeContext } from '../shared/context.ts'
+
+interface LastBackupParts {
+  readonly transport: Transport
+  readonly groups: Groups
+  readonly readiness: Readiness
+}
+
+/** `'late'` says that the stop must end now, and `'soon'` that it cannot wait for the programs of other nodes. */
+export type Urgency = 'none' | 'soon' | 'late'
+
+export type Outcome = 'waiting' | 'saved' | { readonly failure: string }
+
+const NO_TARGET = 'It has no `backup`: set that option, with `restore=automatic`'
+const NO_MAJORITY = 'It reaches no majority, which a backup needs'
+const LATE = 'The backup did not end in time: give the stop a longer `timeout`'
+
+export class LastBackup {
+  readonly #context: NodeContext
+  readonly #parts: LastBackupParts
+  /** Undefined until this node begins the backup. */
+  #own: Outcome | undefined
+
+  constructor(context: NodeContext, parts: LastBackupParts) {
+    this.#context = context
+    this.#parts = parts
+  }
+
+  /** Whether the settings say that this node's disk may not outlive it. A cluster that still restores has nothing to lose. */
+  get isWanted(): boolean {
+    const { settings, ports } = this.#context
+    const { backups } = ports
+    if (backups === undefined) return settings.choosesRoles === true
+    return backups.status.backsUpAtStop === true && !backups.isRestoring
+  }
+
+  /** Takes the next step. Call this again while it is waiting. */
+  step(urgency: Urgency, hasMajority: boolean): Outcome {
+    const { readiness } = this.#parts
+    const { backups } = this.#context.ports
+    if (readiness.has('saved')) return 'saved'
+    if (backups === undefined) return { failure: NO_TARGET }
+    if (typeof this.#own === 'object') return this.#own
+    if (urgency === 'late') return { failure: LATE }
+    if (this.#own !== undefined) return this.#own
+    if (!hasMajority) return { failure: NO_MAJORITY }
+    if (!this.#seal(urgency) || !this.#isSealed) return 'waiting'
+    this.#own = 'waiting'
+    backups.makeLast((failure) => {
+      this.#own = failure === undefined ? 'saved' : { failure: `The backup has failed: ${failure.message}` }
+      if (failure === undefined) readiness.take('saved')
+    })
+    return 'waiting'
+  }
+
+  /** Seals the cluster when the programs of all stopping nodes have ended, unless a peer has. Returns whether this node has. */
+  #seal(urgency: Urgency): boolean {
+    const { readiness } = this.#parts
+    if (readiness.has('seals')) return true
+    const isBusy = readiness.peersThat('announced').some((peer) => !readiness.has('drained', peer))
+    if (readiness.peersThat('seals').length > 0 || (isBusy && urgency === 'none')) return false
+    readiness.take('seals')
+    readiness.take('holds')
+    return true
+  }
+
+  /** Whether all peers hold their clients back. If several nodes have sealed at once, the first name goes on. */
+  get #isSealed(): boolean {
+    const { readiness, groups, transport } = this.#parts
+    const { self } = this.#context.ports
+    const isOpen = (node: NodeId): boolean => node !== self && transport.isUp(node) && !readiness.has('holds', node)
+    if (readiness.peersThat('seals').some((peer) => peer < self)) return false
+    // An earlier version cannot hold its clients back.
+    return groups.level < STANDBY_LEVEL || !groups.members.some(isOpen)
+  }
+}
