@@ -1,6 +1,6 @@
 # An image that runs one node: `troupe start`. Build it in a checkout:
 #   docker build --tag troupe:local .
-# examples/deploy has files for Docker Compose and Kubernetes that use it.
+# The Helm chart in deploy/chart and the file for Docker Compose in examples/deploy use it.
 FROM node:24-slim AS build
 WORKDIR /source
 COPY . .

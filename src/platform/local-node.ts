@@ -6,6 +6,7 @@ import { required } from '../base/assert.ts'
 import type { Millis } from '../base/time.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
 import type { Invitation } from './disk/directory-lock.ts'
+import { warnOfVanishingData } from './disk/vanishing-data.ts'
 import type { Engine, EngineSettings } from './engine/engine.ts'
 import { isStoppedHost, type Reached, reachNode } from './engine/sharing.ts'
 import { startThreadedEngine } from './engine/threaded-engine.ts'
@@ -106,6 +107,7 @@ export class LocalNode {
       return
     }
     this.own = reached.own
+    warnOfVanishingData(this.#settings, this.#log)
     if (!this.#closing.signal.aborted) for (const listener of this.#onOwn) listener()
     const { failed } = reached.own.engine
     if (failed.aborted) this.#fail(failed.reason)

@@ -41,6 +41,9 @@ tls:
   issuerKind: Issuer
   # A Secret with the keys `tls.crt`, `tls.key` and `ca.crt`.
   secretName: ""
+  # A ConfigMap with all trusted authorities, such as a bundle of trust-manager. Pods then ignore `ca.crt` of the Secret.
+  trustBundle: ""
+  trustBundleKey: ca.crt
 
 # To make backups, set `s3` or `claimName`.
 backup:
@@ -65,6 +68,7 @@ args: []
 env: []
 envFrom: []
 volumeMounts: []
+lifecycle: {}
 resources:
   requests: { cpu: 500m, memory: 1Gi }
   # A node reads this limit, and moves data to its disk before it reaches it.
@@ -76,11 +80,18 @@ securityContext:
 
 # These values go to the pod as they are.
 podAnnotations: {}
+podLabels: {}
+initContainers: []
+priorityClassName: ""
 serviceAccountName: default
 imagePullSecrets: []
 nodeSelector: {}
 tolerations: []
+# The chart adds the rule of `spread` to these two.
+affinity: {}
+topologySpreadConstraints: []
 volumes: []
+# A node gets this time to stop, less 10 s and a `preStop` sleep. Its variable POD_STOP_TIMEOUT has the result.
 terminationGracePeriodSeconds: 60
 podSecurityContext:
   runAsNonRoot: true

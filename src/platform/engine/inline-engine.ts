@@ -42,6 +42,7 @@ import { PROCESS_EVENTS } from '../thread/watchdog.ts'
 import type { Engine, EngineSettings } from './engine.ts'
 import { EngineMeters } from './engine-meters.ts'
 import { EventLog } from './event-log.ts'
+import { foundersOf } from './founders.ts'
 import { MemoryGuard } from './memory-guard.ts'
 import { MeteredLog } from './metered-log.ts'
 import { nodeAnswers } from './node-answers.ts'
@@ -315,12 +316,11 @@ export class InlineEngine implements Engine {
 
 function nodeSettings(settings: EngineSettings, { identity }: Storage, address: string): NodeSettings {
   const { electionTimeout, heartbeatInterval, join, shards, durability } = settings
-  const isNamed = join.length === 0 || join.map(formatAddress).includes(address)
   return {
     ...identity,
     address,
     join: join.map(formatAddress),
-    founders: settings.founders ?? (isNamed ? undefined : 0),
+    founders: foundersOf(address, join.map(formatAddress), settings.founders),
     shards,
     zone: settings.zone,
     copies: settings.copies,

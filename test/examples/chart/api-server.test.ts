@@ -1,5 +1,9 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { parse } from 'yaml'
+import { filesOf, RELEASES } from '../../../scripts/released/releases.mjs'
 import { hasEtcd } from '../../adapter/etcd-server.ts'
 import { blocks } from '../../guide/blocks.ts'
 import { endAll, until } from '../../process/os-process.ts'
@@ -41,9 +45,9 @@ describe.skipIf(!hasPrograms)('the chart on an API server of Kubernetes', () => 
   })
   afterAll(endAll)
 
-  const install = (release: string, values: readonly string[], words: readonly string[] = []) =>
+  const install = (release: string, values: readonly string[], words: readonly string[] = [], chart = CHART) =>
     helm(
-      ['upgrade', '--install', release, CHART, '--namespace=prod', `--kubeconfig=${plane.kubeconfig}`, ...words],
+      ['upgrade', '--install', release, chart, '--namespace=prod', `--kubeconfig=${plane.kubeconfig}`, ...words],
       values,
     )
   const setOf = (release: string) => `/apis/apps/v1/namespaces/prod/statefulsets/${release}`
@@ -57,6 +61,7 @@ describe.skipIf(!hasPrograms)('the chart on an API server of Kubernetes', () => 
       [
         'roles=manual,spread=none,tls.secretName=tls,backup.claimName=backups,storage.className=fast',
         'volumes[0].name=cache,volumeMounts[0].name=cache,volumeMounts[0].mountPath=/cache',
+        'tls.trustBundle=trust,podLabels.team=sales,lifecycle.preStop.sleep.seconds=5',
       ],
       [],
     ],
@@ -66,6 +71,20 @@ describe.skipIf(!hasPrograms)('the chart on an API server of Kubernetes', () => 
     await expect
       .poll(() => plane.call(`/apis/policy/v1/namespaces/prod/poddisruptionbudgets/${release}`))
       .toMatchObject({ status: { expectedPods: 3, desiredHealthy: 2 } })
+  })
+
+  test('a release of version 0.4.0 can be upgraded, also with only the values that it had', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-chart-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    for (const [name, text] of filesOf(RELEASES['0.4.0'], ['examples/deploy/chart'])) {
+      mkdirSync(dirname(join(folder, name)), { recursive: true })
+      writeFileSync(join(folder, name), text)
+    }
+    await install('released', ['tls.secretName=tls'], [], join(folder, 'examples/deploy/chart'))
+    await install('released', ['podLabels.team=sales,tls.trustBundle=trust'], ['--reuse-values'])
+    expect(await plane.call(setOf('released'))).toMatchObject({
+      spec: { replicas: 3, template: { metadata: { labels: { team: 'sales' } } } },
+    })
   })
 
   test('the server refuses a field that Kubernetes does not know', async () => {

@@ -5,7 +5,7 @@ import { delimiter, join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
 import { OsProcess, root } from '../../process/os-process.ts'
 
-export const CHART: string = join(root, 'examples/deploy/chart')
+export const CHART: string = join(root, 'deploy/chart')
 /** `.ci/run` installs Helm and the servers of Kubernetes in this folder. */
 export const PATH: string = [join(root, 'node_modules/.cache/kubernetes/bin'), process.env.PATH].join(delimiter)
 
@@ -13,6 +13,8 @@ export const has = (program: string): boolean => spawnSync(program, ['--help'], 
 
 export interface Probe {
   readonly httpGet: { readonly path: string; readonly port: string }
+  readonly periodSeconds?: number
+  readonly successThreshold?: number
 }
 
 export interface Container {

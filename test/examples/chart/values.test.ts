@@ -1,13 +1,23 @@
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { parseOptions } from '../../../src/api/runtime/options.ts'
-import { textOf } from '../../guide/blocks.ts'
+import { formatAddress } from '../../../src/api/runtime/address.ts'
+import { foundersOf } from '../../../src/platform/engine/founders.ts'
+import { filesBelow, textOf } from '../../guide/blocks.ts'
 import { CHART, has, helm, render, variablesOf } from './helm.ts'
 
 test('the chart has the version of the package, and the user of the image', () => {
-  expect(parse(textOf('examples/deploy/chart/Chart.yaml')).version).toBe(JSON.parse(textOf('package.json')).version)
-  const { runAsUser, fsGroup } = parse(textOf('examples/deploy/chart/values.yaml')).podSecurityContext
+  expect(parse(textOf('deploy/chart/Chart.yaml')).version).toBe(JSON.parse(textOf('package.json')).version)
+  const { runAsUser, fsGroup } = parse(textOf('deploy/chart/values.yaml')).podSecurityContext
   expect(textOf('Dockerfile')).toContain(`USER ${runAsUser}:${fsGroup}\n`)
+})
+
+test('the former path has an exact copy of the chart, and the package ships both', () => {
+  // npm leaves symbolic links out of a package, and Git for Windows turns them into text files.
+  const filesOf = (folder: string) =>
+    Object.fromEntries(filesBelow(folder).map((file) => [file.slice(folder.length), textOf(file)]))
+  expect(filesOf('examples/deploy/chart'), 'copy deploy/chart to examples/deploy').toEqual(filesOf('deploy/chart'))
+  expect(JSON.parse(textOf('package.json')).files).toEqual(expect.arrayContaining(['deploy', 'examples']))
 })
 
 describe.skipIf(!has('helm'))('the values of the chart', () => {
@@ -21,7 +31,10 @@ describe.skipIf(!has('helm'))('the values of the chart', () => {
     ['application.port=7480', 'not be a port of Troupe, got 7480'],
     ['storage.size=10GB', 'such as 10Gi, got 10GB'],
     ['terminationGracePeriodSeconds=30', 'at least 35, got 30'],
+    ['lifecycle.preStop.sleep.seconds=30', 'at least 65, got 60'],
+    ['podLabels.app\\.kubernetes\\.io/name=shop', 'must not have app.kubernetes.io/name'],
     ['tls.issuer=a,tls.secretName=b', 'both set'],
+    ['tls.trustBundle=trust', 'set `tls.issuer` or `tls.secretName`'],
     ['zoneLabel=zone', 'needs `spread: zones`'],
     ['spread=zones', 'needs Kubernetes 1.35'],
     ['autoscaling.enabled=true,roles=manual', 'needs `roles: automatic`'],
@@ -41,6 +54,63 @@ describe.skipIf(!has('helm'))('the values of the chart', () => {
 
   test('Helm refuses a release whose name no service can have', async () => {
     await expect(helm(['template', 'shop.eu', CHART], [])).rejects.toThrow('got "shop.eu"')
+  })
+
+  test.each(['automatic', 'manual'])('with %s roles, only the first three pods may found a cluster', async (roles) => {
+    const { set } = await render([`roles=${roles}`])
+    const founders = [0, 1, 2, 3, 10].map((ordinal) => {
+      const variables = variablesOf(set.spec.template.spec.containers[0], `shop-${ordinal}`, 'a')
+      const { join, founders } = parseOptions({}, variables)
+      return foundersOf(variables.TROUPE_ADVERTISE ?? '', join.map(formatAddress), founders)
+    })
+    expect(founders).toEqual([3, 3, 3, 0, 0])
+  })
+
+  test('a pod is ready only after it has been well for ten seconds', async () => {
+    const { periodSeconds = 10, successThreshold = 1 } = (await render([])).set.spec.template.spec.containers[0].readinessProbe
+    expect((successThreshold - 1) * periodSeconds).toBe(10)
+  })
+
+  test.each([
+    ['terminationGracePeriodSeconds=35', '25s'],
+    ['terminationGracePeriodSeconds=300,lifecycle.preStop.sleep.seconds=5', '285s'],
+  ])('with %s, a node has %s to stop', async (values, time) => {
+    const { set } = await render([values])
+    expect(variablesOf(set.spec.template.spec.containers[0], 'shop-0', 'a').POD_STOP_TIMEOUT).toBe(time)
+  })
+
+  test("a trust bundle takes the place of the authority in the certificate's Secret", async () => {
+    const { spec } = (await render(['tls.issuer=ours,tls.trustBundle=trust,tls.trustBundleKey=all.pem'])).set.spec.template
+    expect(variablesOf(spec.containers[0], 'shop-0', 'a').TROUPE_TLS_AUTHORITY).toBe('/run/troupe/trust/ca.crt')
+    expect(spec.containers[0].volumeMounts).toContainEqual({ name: 'trust-bundle', mountPath: '/run/troupe/trust', readOnly: true })
+    expect(spec.volumes).toContainEqual({
+      name: 'trust-bundle',
+      configMap: { name: 'trust', items: [{ key: 'all.pem', path: 'ca.crt' }] },
+    })
+  })
+
+  test('the usual values reach the pod, and the chart keeps its own labels and rules beside them', async () => {
+    const required = 'requiredDuringSchedulingIgnoredDuringExecution'
+    const { set } = await render([
+      'podLabels.team=sales,priorityClassName=high,initContainers[0].name=migrate,lifecycle.preStop.sleep.seconds=5',
+      `affinity.podAntiAffinity.${required}[0].topologyKey=rack,affinity.nodeAffinity.${required}.nodeSelectorTerms=null`,
+    ])
+    expect(set.spec.template).toMatchObject({
+      metadata: { labels: { team: 'sales', 'app.kubernetes.io/instance': 'shop' } },
+      spec: {
+        priorityClassName: 'high',
+        initContainers: [{ name: 'migrate' }],
+        containers: [{ lifecycle: { preStop: { sleep: { seconds: 5 } } } }],
+        affinity: {
+          nodeAffinity: {},
+          podAntiAffinity: { [required]: [{ topologyKey: 'rack' }, { topologyKey: 'kubernetes.io/hostname' }] },
+        },
+      },
+    })
+    const zoned = await render(['spread=zones,topologySpreadConstraints[0].topologyKey=rack'])
+    expect(zoned.set.spec.template.spec).toMatchObject({
+      topologySpreadConstraints: [{ topologyKey: 'rack' }, { topologyKey: 'topology.kubernetes.io/zone' }],
+    })
   })
 
   test('the values for S3 become an option that Troupe accepts', async () => {

@@ -3,6 +3,7 @@ import { CLOSE, type Pages } from './page.ts'
 export const OPERATE: Pages = {
   'docs/guide/operate/production.md': { end: CLOSE },
   'docs/guide/operate/deploys.md': { end: CLOSE },
+  'docs/guide/operate/platforms.md': { isOnlyCompiled: true },
   'docs/guide/operate/namespaces.md': { end: 'await shop.close()' },
   'docs/guide/operate/tracing.md': {
     reader: `

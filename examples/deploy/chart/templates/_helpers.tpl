@@ -25,11 +25,36 @@
 {{- if .keySecretName }}&key=/run/troupe/backup/age.key{{ end }}
 {{- end }}
 
+{{/*
+The option `join`. It names the first three pods, so later pods only join a cluster, and never found one. It also names
+all pods, so a new pod finds the cluster wherever it runs.
+*/}}
+{{- define "troupe.join" -}}
+{{ range until 3 }}{{ $.Release.Name }}-{{ . }}.{{ include "troupe.peers" $ }}:7400,{{ end }}{{ include "troupe.peers" . }}:7400
+{{- end }}
+
+{{/* The seconds of the grace period that pass before the container gets its signal. */}}
+{{- define "troupe.preStopSeconds" -}}
+{{ int (((.Values.lifecycle).preStop).sleep).seconds }}
+{{- end }}
+
+{{/* The value `affinity`, with the rule of `spread: machines`. */}}
+{{- define "troupe.affinity" -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- if eq .Values.spread "machines" }}
+  {{- $rule := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "troupe.labels" . | fromYaml)) }}
+  {{- $anti := $affinity.podAntiAffinity | default dict }}
+  {{- $rules := append ($anti.requiredDuringSchedulingIgnoredDuringExecution | default list) $rule }}
+  {{- $_ := set $affinity "podAntiAffinity" (set $anti "requiredDuringSchedulingIgnoredDuringExecution" $rules) }}
+{{- end }}
+{{- with $affinity }}{{ toYaml . }}{{ end }}
+{{- end }}
+
 {{/* The variables that make a pod a node. */}}
 {{- define "troupe.env" -}}
 - { name: TROUPE_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
 - { name: TROUPE_ADVERTISE, value: "$(TROUPE_NODE).{{ include "troupe.peers" . }}:7400" }
-- { name: TROUPE_JOIN, value: "{{ include "troupe.peers" . }}:7400" }
+- { name: TROUPE_JOIN, value: "{{ include "troupe.join" . }}" }
 - { name: TROUPE_FOUNDERS, value: "3" }
 - { name: TROUPE_ROLES, value: {{ .Values.roles }} }
 - { name: TROUPE_TAKE_OVER_AFTER, value: "{{ .Values.takeOverAfter }}" }
@@ -37,6 +62,8 @@
 - { name: TROUPE_HTTP, value: "0.0.0.0:7480" }
 - { name: TROUPE_DATA_DIR, value: /data }
 - { name: TROUPE_SECRET_FILE, value: /run/troupe/cluster/secret }
+# This name does not begin with TROUPE_, because an image of version 0.4.0 refuses such a variable if it is unknown.
+- { name: POD_STOP_TIMEOUT, value: "{{ sub .Values.terminationGracePeriodSeconds (add 10 (include "troupe.preStopSeconds" .)) }}s" }
 {{- if eq .Values.roles "manual" }}
 # A pod never starts without its volume, so an empty directory is a new disk.
 - { name: TROUPE_REJOIN, value: automatic }
@@ -49,7 +76,7 @@
 {{- if include "troupe.tlsSecret" . }}
 - { name: TROUPE_TLS_CERTIFICATE, value: /run/troupe/tls/tls.crt }
 - { name: TROUPE_TLS_KEY, value: /run/troupe/tls/tls.key }
-- { name: TROUPE_TLS_AUTHORITY, value: /run/troupe/tls/ca.crt }
+- { name: TROUPE_TLS_AUTHORITY, value: /run/troupe/{{ if .Values.tls.trustBundle }}trust{{ else }}tls{{ end }}/ca.crt }
 {{- end }}
 {{- if or .Values.backup.s3 .Values.backup.claimName }}
 - { name: TROUPE_BACKUP, value: {{ include "troupe.backup" .Values.backup | quote }} }

@@ -4,6 +4,7 @@
   {{- fail (printf "the name of the release must begin with a letter, and have at most 52 of a-z, 0-9 and hyphen, got %q: it names the pods" .Release.Name) }}
 {{- end }}
 
+{{- $preStop := include "troupe.preStopSeconds" . }}
 {{- with .Values }}
   {{- if not .image }}
     {{- fail "`image` is missing: name the image of your application, or one built from Troupe's Dockerfile" }}
@@ -17,8 +18,12 @@
     {{- fail (printf "`storage.size` must be a size such as 10Gi, got %v" .storage.size) }}
   {{- else if lt (int .terminationGracePeriodSeconds) 35 }}
     {{- fail (printf "`terminationGracePeriodSeconds` must be at least 35, got %v: an orderly stop may take 30 s" .terminationGracePeriodSeconds) }}
+  {{- else if lt (sub .terminationGracePeriodSeconds $preStop) 35 }}
+    {{- fail (printf "`terminationGracePeriodSeconds` must be at least %d, got %v: it includes the %s s of `lifecycle.preStop`" (add 35 $preStop) .terminationGracePeriodSeconds $preStop) }}
   {{- else if and .tls.issuer .tls.secretName }}
     {{- fail "`tls.issuer` and `tls.secretName` are both set: remove one" }}
+  {{- else if and .tls.trustBundle (not (or .tls.issuer .tls.secretName)) }}
+    {{- fail (printf "`tls.trustBundle` needs a certificate, got only the bundle %q: set `tls.issuer` or `tls.secretName`" .tls.trustBundle) }}
   {{- else if and .zoneLabel (ne .spread "zones") }}
     {{- fail (printf "`zoneLabel` needs `spread: zones`, got %s" .spread) }}
   {{- else if and (eq .spread "zones") (not .zoneLabel) (semverCompare "<1.35.0-0" $.Capabilities.KubeVersion.Version) }}
@@ -53,6 +58,12 @@
     {{- fail (printf "`backup.every` must be a duration such as 15m or 1h30m, got %v" .every) }}
   {{- else if and .retention (not (regexMatch $duration (toString .retention))) }}
     {{- fail (printf "`backup.retention` must be a duration such as 7d, got %v" .retention) }}
+  {{- end }}
+{{- end }}
+
+{{- range $name, $_ := include "troupe.labels" . | fromYaml }}
+  {{- if hasKey ($.Values.podLabels | default dict) $name }}
+    {{- fail (printf "`podLabels` must not have %s, by which the chart selects its pods: remove it" $name) }}
   {{- end }}
 {{- end }}
 

@@ -24,28 +24,28 @@ spec:
   serviceName: {{ .Release.Name }}-peers
   # No pod is ready without a majority, so pods must not wait for each other.
   podManagementPolicy: Parallel
-  # A pod gets this time to catch up before an update stops the next one.
-  minReadySeconds: 10
   selector:
     matchLabels: {{ $labels }}
   template:
     metadata:
-      labels: {{ $labels }}
+      labels: {{ merge (fromYaml $labels) (.Values.podLabels | default dict) | toJson }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- pick .Values "serviceAccountName" "imagePullSecrets" "nodeSelector" "tolerations" | toYaml | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       enableServiceLinks: false
-      {{- if eq .Values.spread "machines" }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{ $labels }}
-      {{- else if eq .Values.spread "zones" }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with include "troupe.affinity" . }}
+      affinity: {{- nindent 8 . }}
+      {{- end }}
+      {{- if or .Values.topologySpreadConstraints (eq .Values.spread "zones") }}
       topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- end }}
+      {{- if eq .Values.spread "zones" }}
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           minDomains: 3
@@ -53,9 +53,15 @@ spec:
           labelSelector:
             matchLabels: {{ $labels }}
       {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: main
           {{- pick .Values "image" "command" "args" "envFrom" "resources" "securityContext" | toYaml | nindent 10 }}
+          {{- with .Values.lifecycle }}
+          lifecycle: {{- toYaml . | nindent 12 }}
+          {{- end }}
           env:
             {{- include "troupe.env" . | nindent 12 }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
@@ -82,12 +88,18 @@ spec:
             {{- end }}
             periodSeconds: 2
             timeoutSeconds: 5
+            # A pod must stay well for 10 s before an update or an eviction stops the next one. `minReadySeconds` cannot
+            # ensure this: evictions ignore it, and so do the updates of older Kubernetes with `Parallel`.
+            successThreshold: 6
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
             - { name: cluster, mountPath: /run/troupe/cluster, readOnly: true }
             {{- if $tlsSecret }}
             - { name: tls, mountPath: /run/troupe/tls, readOnly: true }
+            {{- end }}
+            {{- if .Values.tls.trustBundle }}
+            - { name: trust-bundle, mountPath: /run/troupe/trust, readOnly: true }
             {{- end }}
             {{- if .Values.backup.keySecretName }}
             - { name: backup-key, mountPath: /run/troupe/backup, readOnly: true }
@@ -101,6 +113,12 @@ spec:
         - { name: cluster, secret: { secretName: {{ quote .Values.secretName }} } }
         {{- with $tlsSecret }}
         - { name: tls, secret: { secretName: {{ quote . }} } }
+        {{- end }}
+        {{- with .Values.tls.trustBundle }}
+        - name: trust-bundle
+          configMap:
+            name: {{ quote . }}
+            items: [{ key: {{ $.Values.tls.trustBundleKey | default "ca.crt" | quote }}, path: ca.crt }]
         {{- end }}
         {{- with .Values.backup.keySecretName }}
         - { name: backup-key, secret: { secretName: {{ quote . }} } }

@@ -5,6 +5,7 @@ import { setFlagsFromString } from 'node:v8'
 import { isLoopback } from '../../../../api/runtime/address.ts'
 import { FORMER_NAMES, OPTIONS, type OptionName } from '../../../../api/runtime/option-table.ts'
 import { type Environment, parseOptions, type Settings } from '../../../../api/runtime/options.ts'
+import { checkedDuration } from '../../../../base/duration.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { aborted } from '../../../../call/aborts.ts'
 import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
@@ -48,6 +49,7 @@ export const START_COMMAND: Command = {
     ...Object.fromEntries(
       FLAG_OPTIONS.map((name) => [flagName(name), flagOf(name, name === 'listen' ? START_ADDRESS : undefined)]),
     ),
+    'stop-timeout': { value: 'DURATION', help: 'the longest time for a stop; default: POD_STOP_TIMEOUT, or 25s' },
     json: { help: 'print the ready line as JSON' },
     ...HELP_FLAG,
   },
@@ -78,6 +80,8 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   // Ignore TROUPE_CONNECT and TROUPE_ENGINE, which are for other commands in the same shell.
   const environment = { ...terminal.environment, TROUPE_CONNECT: undefined, TROUPE_ENGINE: undefined }
   const settings = parseOptions(optionsOf(line, environment), environment)
+  const stopMs =
+    line.milliseconds('stop-timeout') ?? checkedDuration('POD_STOP_TIMEOUT', environment.POD_STOP_TIMEOUT || DEFAULT_DRAIN_MS)
   const stop = terminal.interruption()
   const log = new ProcessLog(settings)
   const telemetry = startTelemetry(settings, log)
@@ -95,10 +99,10 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
     await telemetry?.announce()
     await aborted(stop, engine.failed)
     if (engine.failed.aborted) throw engine.failed.reason
-    engine.announceStop(DEFAULT_DRAIN_MS)
+    engine.announceStop(stopMs)
     // Go on serving requests until load balancers have noticed that this node stops.
     if (telemetry?.retire() === true) await sleep(NOTICE_MS)
-    await engine.drain(DEFAULT_DRAIN_MS)
+    await engine.drain(stopMs)
   } finally {
     await telemetry?.close()
     await engine.close()
