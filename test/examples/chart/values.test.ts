@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { parseOptions } from '../../../src/api/runtime/options.ts'
 import { formatAddress } from '../../../src/api/runtime/address.ts'
+import { parseOptions } from '../../../src/api/runtime/options.ts'
 import { foundersOf } from '../../../src/platform/engine/founders.ts'
 import { filesBelow, textOf } from '../../guide/blocks.ts'
 import { CHART, has, helm, render, variablesOf } from './helm.ts'
@@ -67,7 +67,8 @@ describe.skipIf(!has('helm'))('the values of the chart', () => {
   })
 
   test('a pod is ready only after it has been well for ten seconds', async () => {
-    const { periodSeconds = 10, successThreshold = 1 } = (await render([])).set.spec.template.spec.containers[0].readinessProbe
+    const { periodSeconds = 10, successThreshold = 1 } = (await render([])).set.spec.template.spec.containers[0]
+      .readinessProbe
     expect((successThreshold - 1) * periodSeconds).toBe(10)
   })
 
@@ -80,9 +81,14 @@ describe.skipIf(!has('helm'))('the values of the chart', () => {
   })
 
   test("a trust bundle takes the place of the authority in the certificate's Secret", async () => {
-    const { spec } = (await render(['tls.issuer=ours,tls.trustBundle=trust,tls.trustBundleKey=all.pem'])).set.spec.template
+    const { spec } = (await render(['tls.issuer=ours,tls.trustBundle=trust,tls.trustBundleKey=all.pem'])).set.spec
+      .template
     expect(variablesOf(spec.containers[0], 'shop-0', 'a').TROUPE_TLS_AUTHORITY).toBe('/run/troupe/trust/ca.crt')
-    expect(spec.containers[0].volumeMounts).toContainEqual({ name: 'trust-bundle', mountPath: '/run/troupe/trust', readOnly: true })
+    expect(spec.containers[0].volumeMounts).toContainEqual({
+      name: 'trust-bundle',
+      mountPath: '/run/troupe/trust',
+      readOnly: true,
+    })
     expect(spec.volumes).toContainEqual({
       name: 'trust-bundle',
       configMap: { name: 'trust', items: [{ key: 'all.pem', path: 'ca.crt' }] },

@@ -87,12 +87,15 @@ describe.runIf(process.platform === 'linux')('the warning of a data directory th
   test('`open` logs it once in a process', { tags: 'long' }, async () => {
     // This folder is in memory on each Linux, while others may be on volumes.
     const dataDir = temporaryFolder('/dev/shm')
+    // Other tests share this process, and may have caused the warning.
+    Reflect.deleteProperty(globalThis, Symbol.for('troupe.vanishing-data'))
     vi.stubEnv('DYNO', 'web.1')
     onTestFinished(() => void vi.unstubAllEnvs())
     const codes: unknown[] = []
     const note = ({ code }: { code?: unknown }): void => void codes.push(code)
     const logger = { debug: note, info: note, warn: note, error: note }
-    for (let round = 0; round < 2; round++) await (await open({ dataDir, logger, engine: 'inline', shards: 1 })).close()
+    for (let round = 0; round < 2; round++)
+      await (await open({ dataDir, logger, logLevel: 'warn', engine: 'inline', shards: 1 })).close()
     expect(codes.filter((code) => code === 'DATA_DIR_TEMPORARY')).toHaveLength(1)
   })
 })

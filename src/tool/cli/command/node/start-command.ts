@@ -81,7 +81,8 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   const environment = { ...terminal.environment, TROUPE_CONNECT: undefined, TROUPE_ENGINE: undefined }
   const settings = parseOptions(optionsOf(line, environment), environment)
   const stopMs =
-    line.milliseconds('stop-timeout') ?? checkedDuration('POD_STOP_TIMEOUT', environment.POD_STOP_TIMEOUT || DEFAULT_DRAIN_MS)
+    line.milliseconds('stop-timeout') ??
+    checkedDuration('POD_STOP_TIMEOUT', terminal.environment.POD_STOP_TIMEOUT || DEFAULT_DRAIN_MS)
   const stop = terminal.interruption()
   const log = new ProcessLog(settings)
   const telemetry = startTelemetry(settings, log)
