@@ -6,8 +6,10 @@ import { isLoopback } from '../../../../api/runtime/address.ts'
 import { FORMER_NAMES, OPTIONS, type OptionName } from '../../../../api/runtime/option-table.ts'
 import { type Environment, parseOptions, type Settings } from '../../../../api/runtime/options.ts'
 import { checkedDuration } from '../../../../base/duration.ts'
+import { TroupeError } from '../../../../base/error.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { aborted } from '../../../../call/aborts.ts'
+import { STOP_NOTICE_MS } from '../../../../platform/system/stop.ts'
 import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
 import { ProcessLog } from '../../../../platform/log/process-log.ts'
 import { startTelemetry } from '../../../../platform/telemetry/telemetry.ts'
@@ -33,13 +35,14 @@ const NOT_FLAGS: ReadonlySet<OptionName> = new Set<OptionName>([
   'waitForCluster',
   'workflows',
 ])
-const NOTICE_MS = 5_000
 const ONLY_HERE =
   'only this machine reaches the console: for others, or in a container, use --http 0.0.0.0:7480 and TROUPE_SECRET'
 /** By how many percent the heap may grow before a full garbage collection starts (docs/decisions/0011). */
 export const HEAP_GROWTH = '--heap-growing-percent=100'
 const FLAG_OPTIONS = (Object.keys(OPTIONS) as OptionName[]).filter((name) => !NOT_FLAGS.has(name))
 const FORMER_OPTIONS = Object.entries(FORMER_NAMES).filter(([, name]) => !NOT_FLAGS.has(name))
+
+const UNSAVED = 'this node has stopped with the only copy of data, and without a last backup: keep its data directory'
 
 export const START_COMMAND: Command = {
   name: 'start',
@@ -69,8 +72,9 @@ export const START_COMMAND: Command = {
     `Each option is also an environment variable: --data-dir is TROUPE_DATA_DIR, and so on. The secret itself has no
 option: set TROUPE_SECRET, at least 32 bytes and the same on all nodes and clients, or --secret-file.`,
     `Prints one line when the node listens. On SIGTERM and Ctrl-C the node finishes its work, hands over its shards and
-ends with exit code 0. If a load balancer asks for /ready, the node first answers 503 there for 5 s. A second signal ends
-the node at once. Exit code 74 means that the disk failed or its data is damaged, 70 a bug in Troupe: please report it.`,
+ends with exit code 0. If a load balancer asks for /ready, the node first answers 503 there for 2 s. A later signal ends
+the node at once. If the node needs a last backup and gets none, the exit code is not 0.
+Exit code 74 means that the disk failed or its data is damaged, 70 a bug in Troupe: please report it.`,
   ],
   run: start,
 }
@@ -102,8 +106,9 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
     if (engine.failed.aborted) throw engine.failed.reason
     engine.announceStop(stopMs)
     // Go on serving requests until load balancers have noticed that this node stops.
-    if (telemetry?.retire() === true) await sleep(NOTICE_MS)
-    await engine.drain(stopMs)
+    const noticeMs = telemetry?.retire() === true ? Math.min(STOP_NOTICE_MS, stopMs / 4) : 0
+    await sleep(noticeMs)
+    if (!(await engine.drain(stopMs - noticeMs))) throw new TroupeError('CONFLICT', UNSAVED)
   } finally {
     await telemetry?.close()
     await engine.close()
