@@ -127,6 +127,12 @@ const REAL_NODES = {
     size: { counts: 'minutes', default: 10 },
     options: ['from'],
   },
+  platform: {
+    checks: 'the shop loses nothing on a platform that obeys only readiness, and kills after five seconds',
+    files: ['test/process/unattended/deploys.test.ts'],
+    size: { counts: 'megabytes', default: 1000 },
+    isOnlyCampaign: true,
+  },
   unattended: {
     checks: 'the shop outlasts scaling, deploys and faults by itself, and returns from S3; needs root',
     files: ['test/process/unattended/shop.test.ts'],

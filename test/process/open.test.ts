@@ -176,7 +176,7 @@ describe('a process', () => {
     expect(await ended).toEqual({ code: 0, errors: '' })
   })
 
-  test('a process that gets a second signal exits at once', async () => {
+  test('a process exits at once at a signal that comes a second or more after the first', async () => {
     const program = `
       const stuck = { ...troupe.memoryDriver(), close: () => new Promise(() => {}) }
       const node = await open({ driver: stuck })
@@ -188,8 +188,29 @@ describe('a process', () => {
     expect(await line()).toBe('ready')
     child.kill('SIGINT')
     expect(await line()).toBe('draining')
+    const insisting = setInterval(() => child.kill('SIGTERM'), 100)
+    expect(await ended.finally(() => clearInterval(insisting))).toEqual({ code: 143, errors: '' })
+  })
+
+  test('a signal that is repeated at once lets the job finish, and no other job begins while the server closes', async () => {
+    const program = `
+      const { once } = await import('node:events')
+      const node = await open({ driver: troupe.memoryDriver() })
+      const jobs = node.queue(troupe.defineQueue('jobs'))
+      const signalled = once(process, 'SIGTERM')
+      await jobs.sendAll([1, 2])
+      const worker = jobs.work(async ({ value }) => {
+        console.log('begun ' + value)
+        await signalled
+        process.emit('SIGTERM', 'SIGTERM')
+      })
+      handleSignals(node, { before: () => worker.ended.then(async () => console.log('waiting ' + (await jobs.stats()).waiting)) })
+      setInterval(() => {}, 1000)`
+    const { process: child, line, ended } = run(program)
+    expect(await line()).toBe('begun 1')
     child.kill('SIGTERM')
-    expect(await ended).toEqual({ code: 143, errors: '' })
+    expect(await line()).toBe('waiting 1')
+    expect(await ended).toEqual({ code: 0, errors: '' })
   })
 })
 

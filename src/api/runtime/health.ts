@@ -45,6 +45,8 @@ export interface WriteProblem {
 const MOST_NAMES = 5
 const RETIRE_OPTIONS: ReadonlySet<string> = new Set(['notice', 'timeout'])
 const NOTICE_MS: Millis = 5_000
+/** How often a program that gives notice looks whether all nodes stop. */
+const LOOK_MS: Millis = 200
 /** How long a health check may take. */
 const TIMEOUT_MS: Millis = 2_000
 /** How long it waits for a broker behind an outbox. A slower answer would count as a failure in Kubernetes. */
@@ -63,6 +65,8 @@ export interface HealthPorts extends TimePorts {
   readonly pingNeeded?: ((options: CallOptions) => Promise<void>) | undefined
   /** Whether `status` asks such a broker. */
   readonly hasStatusOfBroker?: boolean | undefined
+  /** Whether this program may run a node. */
+  readonly hasNode?: boolean
   readonly migration: Migration | undefined
   readonly problems: WorkerProblems
   /** Begins the stop, and lets the health checks of the HTTP server fail. Returns whether somebody uses these checks. */
@@ -135,7 +139,26 @@ export class HealthChecks {
     const timeoutMs = timeout === undefined ? undefined : checkedDuration('timeout', timeout)
     this.#isRetired = true
     const isProbed = this.#ports.retire(timeoutMs) || this.#ports.clock.now() - this.#askedAt < PROBED_MS
-    if (isProbed) await pause(this.#ports, noticeMs)
+    const { status, hasNode } = this.#ports
+    if (isProbed) await (hasNode ? giveNotice(this.#ports, noticeMs, () => status({})) : pause(this.#ports, noticeMs))
+  }
+}
+
+/** Waits for load balancers. If all nodes stop, these have no other to choose, and the last backup needs the time. */
+export async function giveNotice(ports: TimePorts, noticeMs: Millis, status: () => Promise<ClusterStatus>): Promise<void> {
+  const isLast = ({ backup, members }: ClusterStatus): boolean =>
+    backup?.backsUpAtStop === true && members.every(({ state, isStopped }) => isStopped || state === 'down')
+  const end = ports.clock.now() + noticeMs
+  let isOver = false
+  while (!isOver && ports.clock.now() < end) {
+    // A slow answer must not prolong the notice.
+    status().then(
+      (known) => {
+        isOver ||= isLast(known)
+      },
+      () => {},
+    )
+    await pause(ports, Math.min(LOOK_MS, end - ports.clock.now()))
   }
 }
 

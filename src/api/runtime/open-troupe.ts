@@ -180,6 +180,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       ping: async (options) => driver.ping?.(options),
       pingNeeded: parts.driver.pingNeeded,
       hasStatusOfBroker: parts.driver.hasStatusOfBroker,
+      hasNode: parts.announceStop !== undefined,
       migration: driver.migration,
       retire: (timeout) => {
         // A platform starts the next replica during the notice. That one must not count on this node.

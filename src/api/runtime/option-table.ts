@@ -353,7 +353,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "'manual'",
     variable: 'TROUPE_ROLES',
     meaning:
-      "With 'manual', each node keeps a share of the data. With 'automatic', the cluster chooses 3 or 5 nodes (`copies`) to keep the data. The others forward calls, and take the place of a node that is gone or has lost its disk. Set it on all nodes.",
+      "With 'manual', each node keeps a share of the data. With 'automatic', the cluster chooses 3 or 5 nodes (`copies`) to keep the data. As many of the newest others keep copies without a vote, and take the place of a node that stops or is gone. Set it on all nodes.",
     cost: "With 'automatic', nodes can come and go without an operator, but each must have room for all data.",
     read: oneOf('manual', 'automatic'),
   },

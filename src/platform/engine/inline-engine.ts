@@ -10,6 +10,7 @@ import { type Address, formatAddress } from '../../api/runtime/address.ts'
 import type { TroupeError } from '../../base/error.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis, Scheduler } from '../../base/time.ts'
+import type { ClusterStatus } from '../../contract/model/status.ts'
 import { BALANCE_LIMITS } from '../../native/engine/cluster/member/balancer.ts'
 import { ClusterNode } from '../../native/engine/cluster/node/node.ts'
 import { sizesOf } from '../../native/engine/cluster/node/serve/measures.ts'
@@ -273,6 +274,10 @@ export class InlineEngine implements Engine {
   /** Stores an event of the application's thread in the node's log. */
   record(event: LogEvent): void {
     this.#events.add({ node: this.node, ...event })
+  }
+
+  status(): ClusterStatus {
+    return this.#node.status()
   }
 
   announceStop(timeout: Millis): void {

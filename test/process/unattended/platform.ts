@@ -14,6 +14,7 @@ import { Journal } from './journal.ts'
 export const MOST_REPLICAS = 7
 const DISK_SIZE = 'size=512m'
 const PROBE_MS = 500
+const READY_MS = 600_000
 /** As in Kubernetes, so many probes in a row must fail. */
 const FAILED_PROBES = 3
 const NODE_OPTIONS = `--import ${new URL('wrong-clock.mjs', import.meta.url)}`
@@ -34,21 +35,31 @@ export function canMount(): boolean {
   return spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir()]).status === 0
 }
 
+interface Rules {
+  /** Whether each disk is a small file system of its own, which can fill up. Default: true. */
+  readonly mountsDisks?: boolean
+  /** How long after `SIGTERM` the platform kills. Default: never. */
+  readonly killsAfterMs?: number
+}
+
 export class Platform {
-  /** The addresses that nodes can have. A deploy needs one more than there are replicas. */
+  /** The addresses that nodes can have. A deploy needs more than there are replicas. */
   readonly addresses: readonly string[]
   /** The replicas that should run. */
   replicas: readonly Replica[] = []
   /** All replicas that have ever started. */
   readonly history: Replica[] = []
   readonly journal: Journal = new Journal()
+  longestStopMs = 0
   readonly #environment: Readonly<Record<string, string>>
+  readonly #rules: Rules
   readonly #faults: Faults
   readonly #disks = new Set<string>()
   /** The address that has been vacant longest comes first. */
   readonly #vacant: string[]
 
-  private constructor(stage: Stage, addresses: readonly string[], environment: Readonly<Record<string, string>>) {
+  private constructor(stage: Stage, addresses: readonly string[], environment: Readonly<Record<string, string>>, rules: Rules) {
+    this.#rules = rules
     this.addresses = addresses
     this.#vacant = [...addresses]
     this.#environment = { ...environment, TROUPE_JOIN: addresses.join() }
@@ -57,13 +68,19 @@ export class Platform {
   }
 
   /** @param environment the settings of all replicas */
-  static async on(stage: Stage, environment: Readonly<Record<string, string>>): Promise<Platform> {
+  static async on(stage: Stage, environment: Readonly<Record<string, string>>, rules: Rules = {}): Promise<Platform> {
     const addresses = (await freePorts(MOST_REPLICAS + 1)).map((port) => `127.0.0.1:${port}`)
-    return new Platform(stage, addresses, environment)
+    return new Platform(stage, addresses, environment, rules)
   }
 
   /** Starts a replica at another address, and waits until it is ready. */
-  async start(disk: string = this.#newDisk()): Promise<void> {
+  async start(disk?: string): Promise<void> {
+    const replica = await this.launch(disk)
+    await until(() => replica.isReady, READY_MS)
+  }
+
+  /** Starts a replica at another address, and waits until it answers probes. */
+  async launch(disk: string = this.#newDisk()): Promise<Replica> {
     const address = required(this.#vacant.shift(), 'a vacant address')
     const [port = 0] = await freePorts(1)
     const own = { PORT: `${port}`, TROUPE_LISTEN: address, TROUPE_DATA_DIR: disk }
@@ -76,7 +93,7 @@ export class Platform {
     void this.journal.follow(address, child)
     await child.says(' serves ')
     void this.#probe(replica)
-    await until(() => replica.isReady)
+    return replica
   }
 
   /** Starts new replicas at once, until there are so many. */
@@ -88,7 +105,11 @@ export class Platform {
     if (!replica.process.isRunning) throw new Error(`a replica has ended by itself: ${replica.process.stderr}`)
     this.replicas = this.replicas.filter((other) => other !== replica)
     this.journal.note(`${replica.address} gets ${signal}`)
-    const { code, stderr } = await replica.process.end(signal)
+    const { killsAfterMs } = this.#rules
+    const killer = killsAfterMs === undefined ? undefined : setTimeout(() => replica.process.kill('SIGKILL'), killsAfterMs)
+    const begun = performance.now()
+    const { code, stderr } = await replica.process.end(signal).finally(() => clearTimeout(killer))
+    this.longestStopMs = Math.max(this.longestStopMs, performance.now() - begun)
     this.#vacant.push(replica.address)
     if (signal === 'SIGTERM' && code !== 0) throw new Error(`a replica has ended with the code ${code}: ${stderr}`)
   }
@@ -140,13 +161,13 @@ export class Platform {
 
   #newDisk(): string {
     const disk = mkdtempSync(join(tmpdir(), 'troupe-shop-'))
-    execFileSync('mount', ['-t', 'tmpfs', '-o', `${DISK_SIZE},mode=700`, 'tmpfs', disk])
+    if (this.#rules.mountsDisks !== false) execFileSync('mount', ['-t', 'tmpfs', '-o', `${DISK_SIZE},mode=700`, 'tmpfs', disk])
     this.#disks.add(disk)
     return disk
   }
 
   #deleteDisk(disk: string): void {
-    execFileSync('umount', ['--lazy', disk])
+    if (this.#rules.mountsDisks !== false) execFileSync('umount', ['--lazy', disk])
     rmSync(disk, { recursive: true })
     this.#disks.delete(disk)
   }

@@ -38,7 +38,7 @@ import { topicWorkload } from '../workload/topic.ts'
 import { transactionWorkload } from '../workload/transaction.ts'
 import { transferWorkload } from '../workload/transfer.ts'
 import { turnsWorkload } from '../workload/turns.ts'
-import { platformWorkload } from '../workload/unattended/platform.ts'
+import { inOneRegion, platformWorkload } from '../workload/unattended/platform.ts'
 import { unattendedWorkload, withPlatform } from '../workload/unattended/unattended.ts'
 import { watchWorkload } from '../workload/watch.ts'
 import { workflowsWorkload } from '../workload/workflows/workflows.ts'
@@ -163,7 +163,7 @@ const SPECIAL_SCENARIOS: Partial<Record<WorkloadName, (scenario: Scenario) => Sc
   space: withSmallDisks,
   clocks: withWrongStarts,
   unattended: withPlatform,
-  platform: withPlatform,
+  platform: inOneRegion,
 }
 
 /** The workloads whose programs expect refused calls. */

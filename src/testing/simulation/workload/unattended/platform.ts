@@ -8,13 +8,22 @@ import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { LEAST_BYTES_PER_SECOND } from '../../../../contract/model/moves.ts'
 import { Violation } from '../../check/ledger.ts'
+import type { Scenario } from '../../world/scenario.ts'
 import type { Workload, WorkloadPorts } from '../workload.ts'
 import { type Service, serviceWorkload } from './service.ts'
+import { withPlatform } from './unattended.ts'
 
 const KILL_MS: Millis = 5000
 const BALLAST = defineMap<Uint8Array>('ballast')
 /** At the lowest rate, one node sends this much in eight seconds. */
 const [BALLAST_KEYS, BALLAST_BYTES] = [64, LEAST_BYTES_PER_SECOND / 8]
+
+/** The replicas of a platform are in one region. Five seconds would be too few round trips between continents. */
+export function inOneRegion(scenario: Scenario): Scenario {
+  const { network, ...rest } = withPlatform(scenario)
+  const [least, most] = network.delayMs
+  return { ...rest, network: { ...network, delayMs: [Math.min(least, 2), Math.min(most, 5)] } }
+}
 
 export function platformWorkload({ cluster }: WorkloadPorts): Workload {
   cluster.settings = { choosesRoles: true }

@@ -1,11 +1,12 @@
 /** `troupe start`: runs one node in this process, without an application. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { isLoopback } from '../../../../api/runtime/address.ts'
 import { FORMER_NAMES, OPTIONS, type OptionName } from '../../../../api/runtime/option-table.ts'
 import { type Environment, parseOptions, type Settings } from '../../../../api/runtime/options.ts'
 import { checkedDuration } from '../../../../base/duration.ts'
+import { giveNotice } from '../../../../api/runtime/health.ts'
+import { realPorts } from '../../../../platform/system/ports.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { aborted } from '../../../../call/aborts.ts'
@@ -107,7 +108,7 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
     engine.announceStop(stopMs)
     // Go on serving requests until load balancers have noticed that this node stops.
     const noticeMs = telemetry?.retire() === true ? Math.min(STOP_NOTICE_MS, stopMs / 4) : 0
-    await sleep(noticeMs)
+    await giveNotice(realPorts(), noticeMs, async () => engine.status())
     if (!(await engine.drain(stopMs - noticeMs))) throw new TroupeError('CONFLICT', UNSAVED)
   } finally {
     await telemetry?.close()

@@ -49,6 +49,7 @@ export function statusOf(view: NodeView): ClusterStatus {
 
 function memberStatus(view: NodeView, member: ListedMember): MemberStatus {
   const node = member.node as NodeId
+  const peer = node === view.settings.node ? undefined : node
   const { addresses, zones } = view.introductions
   const role =
     isMuted(member) || member.state === 'standby' ? 'standby' : member.state === 'spare' ? 'spare' : undefined
@@ -59,7 +60,7 @@ function memberStatus(view: NodeView, member: ListedMember): MemberStatus {
     state: stateOf(view, node),
     generation: view.transport.generations.get(node) ?? 0,
     ...defined({ role }),
-    ...(member.stoppedIn !== undefined && { isStopped: true }),
+    ...((member.stoppedIn !== undefined || view.readiness.has('announced', peer)) && { isStopped: true }),
     ...(isLeaving(member) && { isLeaving: true }),
     ...(view.disk.isFullAt(node) && { isDiskFull: true }),
   }

@@ -1,0 +1,146 @@
+/** The campaign `platform`: the platform obeys only readiness, kills after five seconds, and gives each replica an empty disk. */
+
+import { createHash } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { defineMap } from '../../../src/api/data/map/map.ts'
+import type { Troupe } from '../../../src/api/runtime/troupe.ts'
+import { SeededRandom } from '../../../src/base/random.ts'
+import { open } from '../../../src/platform/open.ts'
+import { sizeOf } from '../../campaign.ts'
+import { HAS_S3, startS3 } from '../../s3.ts'
+import { type Stage, staged } from '../stage.ts'
+import { audit, auditPayments, fillShelves } from './audit.ts'
+import { Customers } from './customers.ts'
+import { Platform, type Replica } from './platform.ts'
+
+const MEGABYTES = sizeOf('platform', 0)
+const STOPPED_MEGABYTES = 50
+const CUSTOMERS = 2
+const PHOTOS = defineMap<Uint8Array>('photos')
+const PHOTO_BYTES = 100_000
+const SLOW = { timeout: 120_000 }
+const SETTINGS = { SESSION_SECRET: 'a secret that is only for testing the shop', TROUPE_ROLES: 'automatic' }
+const RULES = { mountsDisks: false, killsAfterMs: 5000 }
+
+const grow = (platform: Platform, count: number) => platform.growTo(platform.replicas.length + count)
+const discard = (platform: Platform, replicas: readonly Replica[]) =>
+  Promise.all(replicas.map((replica) => platform.discard(replica, 'SIGTERM')))
+
+/** Starts one new replica at a time, and stops one of these when it is ready. */
+async function replace(platform: Platform, outdated: readonly Replica[]): Promise<void> {
+  for (const replica of outdated) {
+    await platform.start()
+    await discard(platform, [replica])
+  }
+}
+
+const EVENTS: Readonly<Record<string, (platform: Platform) => Promise<unknown>>> = {
+  async blueGreen(platform) {
+    const blue = platform.replicas
+    await grow(platform, blue.length)
+    await discard(platform, blue)
+  },
+  rolling: (platform) => replace(platform, platform.replicas),
+  async rollback(platform) {
+    await replace(platform, platform.replicas.slice(0, 1))
+    await replace(platform, platform.replicas.slice(-1))
+  },
+  async crashingRelease(platform) {
+    for (const lifeMs of [0, 1000, 4000]) {
+      const replica = await platform.launch()
+      await sleep(lifeMs)
+      await platform.discard(replica, 'SIGKILL')
+    }
+    // One replica of the release lives until it has replaced an old one.
+    await replace(platform, platform.replicas.slice(0, 1))
+    for (const replica of platform.replicas.slice(-1)) await platform.discard(replica, 'SIGKILL')
+    await platform.start()
+  },
+  async sevenToThree(platform) {
+    await platform.growTo(7)
+    await discard(platform, platform.replicas.slice(0, 4))
+  },
+  async threeToOneToThree(platform) {
+    await discard(platform, platform.replicas.slice(1))
+    await platform.growTo(3)
+  },
+}
+
+/** Connects a client only for one task, because a deploy may replace all nodes that it knows. */
+async function withClient({ replicas }: Platform, task: (client: Troupe) => Promise<unknown>): Promise<void> {
+  const client = await open({ connect: replicas.map(({ address }) => address) })
+  await task(client).finally(() => client.close())
+}
+
+function photoOf(key: string): Uint8Array {
+  return createHash('shake128', { outputLength: PHOTO_BYTES }).update(key).digest()
+}
+
+function batchesOf(megabytes: number): readonly (readonly string[])[] {
+  return Array.from({ length: megabytes }, (_, batch) => Array.from({ length: 10 }, (_one, at) => `${batch}.${at}`))
+}
+
+async function openShop(stage: Stage, megabytes: number, more: Record<string, string> = {}) {
+  const platform = await Platform.on(stage, { ...SETTINGS, ...more }, RULES)
+  await platform.growTo(3)
+  await withClient(platform, async (client) => {
+    await fillShelves(client)
+    for (const keys of batchesOf(megabytes))
+      await client.map(PHOTOS).setMany(
+        keys.map((key) => [key, photoOf(key)]),
+        SLOW,
+      )
+  })
+  return { platform, customers: new Customers(platform, new SeededRandom(1)) }
+}
+
+async function auditAll(platform: Platform, { purchases }: Customers, megabytes: number): Promise<void> {
+  expect(purchases.length).toBeGreaterThan(0)
+  await withClient(platform, async (client) => {
+    await audit(client, purchases)
+    for (const keys of batchesOf(megabytes)) {
+      const found = await client.map(PHOTOS).getMany(keys, SLOW)
+      const isIntact = (key: string, at: number) => Buffer.from(found[at]?.value ?? []).equals(photoOf(key))
+      expect(keys.filter((key, at) => !isIntact(key, at))).toEqual([])
+    }
+  })
+  auditPayments(platform.history, purchases)
+}
+
+test(
+  'the shop loses nothing in deploys, a rollback, a release that crashes, and scaling',
+  { timeout: 3_600_000 },
+  staged(async (stage) => {
+    const { platform, customers } = await openShop(stage, MEGABYTES)
+    await customers.during(CUSTOMERS, async () => {
+      for (const [name, happen] of Object.entries(EVENTS)) {
+        const [begun, failed] = [performance.now(), customers.failures.length]
+        platform.journal.announce(name)
+        await happen(platform)
+        stage.measure(`${name}Ms`, performance.now() - begun)
+        stage.measure(`${name}FailedRequests`, customers.failures.length - failed)
+      }
+    })
+    stage.measure('longestStopMs', platform.longestStopMs)
+    stage.measure('orders', customers.purchases.length)
+    await auditAll(platform, customers, MEGABYTES)
+  }),
+)
+
+test(
+  'the shop loses nothing when all its replicas stop at once',
+  { timeout: 600_000 },
+  staged(async (stage) => {
+    if (!HAS_S3) throw new Error('this campaign needs the S3 server that `.ci/run` installs')
+    const s3 = await startS3()
+    stage.afterwards(() => s3.close())
+    const backup = { ...s3.environment, TROUPE_BACKUP: `${s3.address('shop')}&every=1h&restore=automatic` }
+    const { platform, customers } = await openShop(stage, STOPPED_MEGABYTES, backup)
+    await customers.during(CUSTOMERS, () => sleep(10_000))
+    await discard(platform, platform.replicas)
+    stage.measure('stopOfAllMs', platform.longestStopMs)
+    await platform.growTo(3)
+    await auditAll(platform, customers, STOPPED_MEGABYTES)
+  }),
+)
