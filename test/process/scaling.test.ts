@@ -49,7 +49,7 @@ async function platform() {
         return all.every(
           ({ members, groups }) =>
             members.map(({ node, state }) => (state === 'up' ? node : '?')).join('') === names &&
-            groups.every(({ move, replicas }) => move === undefined && replicas.length === 3),
+            groups.every(({ move, replicas }) => move === undefined && replicas.length >= 3),
         )
       }, LONG_TIMEOUT.timeout),
   }

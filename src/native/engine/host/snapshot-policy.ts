@@ -101,18 +101,13 @@ export interface GroupFacts {
 /** `'truncate'` deletes the part of the log that the present snapshot covers, and writes no new one. */
 export type SnapshotDecision = 'now' | 'when-idle' | 'truncate' | 'not-yet'
 
-/** After how many entries a group gets its next snapshot, if the last has so many bytes. */
-export function entriesBetween(limits: CompactionLimits, bytes: number): number {
-  return Math.max(limits.entriesBetween, Math.floor(bytes / BYTES_OF_ENTRY))
-}
-
 export function decideSnapshot(facts: GroupFacts, limits: CompactionLimits): SnapshotDecision {
   const { share, snapshot, logged, demand } = facts
   if (demand === 'sweep') return logged.entries > 0 ? 'now' : 'truncate'
   if (demand === 'pinning') return facts.keepsCovered ? 'truncate' : 'now'
   if (demand !== undefined) return 'now'
   const part = snapshot.isEarly === true ? AFTER_IDLE_PART : 1
-  if (logged.entries >= part * entriesBetween(limits, snapshot.bytes)) return 'now'
+  if (logged.entries >= part * Math.max(limits.entriesBetween, snapshot.bytes / BYTES_OF_ENTRY)) return 'now'
   // A snapshot would only copy a backlog from the log. So wait until the backlog is at most half of what the group has
   // on disk, and is no longer being worked off.
   if (facts.isDraining || snapshot.bytes + logged.bytes < 2 * facts.backlogBytes) return 'not-yet'

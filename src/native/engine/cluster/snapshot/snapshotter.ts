@@ -14,7 +14,6 @@ import {
   type CompactionLimits,
   DEFAULT_COMPACTION,
   decideSnapshot,
-  entriesBetween,
   type GroupFacts,
   type SnapshotDecision,
 } from '../../host/snapshot-policy.ts'
@@ -273,7 +272,7 @@ export class Snapshotter {
    * that is slower than the writes never catches up, and must not fill this node's disk or memory.
    */
   #firstNeeded(group: Group, bytes: number): LogIndex {
-    const most = group.applied.index - KEPT_SNAPSHOTS * entriesBetween(this.#limits, bytes)
+    const most = group.applied.index - KEPT_SNAPSHOTS * this.#limits.entriesBetween
     return Math.max(group.caughtUp(this.#ports.fullPeers?.() ?? []), firstWithin(group, bytes), most)
   }
 

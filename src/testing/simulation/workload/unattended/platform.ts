@@ -18,11 +18,14 @@ const BALLAST = defineMap<Uint8Array>('ballast')
 /** At the lowest rate, one node sends this much in eight seconds. */
 const [BALLAST_KEYS, BALLAST_BYTES] = [64, LEAST_BYTES_PER_SECOND / 8]
 
-/** The replicas of a platform are in one region. Five seconds would be too few round trips between continents. */
+/**
+ * The replicas of a platform are in one region: five seconds would be too few round trips between continents. Their logs
+ * outlast a copy, which could otherwise never catch up at the lowest rate.
+ */
 export function inOneRegion(scenario: Scenario): Scenario {
   const { network, ...rest } = withPlatform(scenario)
   const [least, most] = network.delayMs
-  return { ...rest, network: { ...network, delayMs: [Math.min(least, 2), Math.min(most, 5)] } }
+  return { ...rest, logBytes: 2 ** 20, diskBytes: 2 ** 26, network: { ...network, delayMs: [Math.min(least, 2), Math.min(most, 5)] } }
 }
 
 export function platformWorkload({ cluster }: WorkloadPorts): Workload {
