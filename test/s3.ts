@@ -21,6 +21,7 @@ export interface S3Server {
   address(prefix: string): string
   /** The folder in which the server keeps the objects of a prefix. */
   folder(prefix: string): string
+  /** The objects of a prefix, without the records of ownership. */
   names(prefix: string): readonly string[]
   close(): Promise<void>
 }
@@ -59,7 +60,12 @@ export async function startS3(): Promise<S3Server> {
     intercept: undefined,
     address: (prefix) => `s3://${BUCKET}/${prefix}?endpoint=http://127.0.0.1:${front}`,
     folder: (prefix) => join(directory, BUCKET, prefix),
-    names: (prefix) => (existsSync(server.folder(prefix)) ? readdirSync(server.folder(prefix)).sort() : []),
+    names: (prefix) =>
+      existsSync(server.folder(prefix))
+        ? readdirSync(server.folder(prefix))
+            .filter((name) => !name.includes('.owner'))
+            .sort()
+        : [],
     close: async () => {
       proxy.close().closeAllConnections()
       await rclone.end()

@@ -21,6 +21,12 @@ afterEach(endAll)
 const HAS_AGE = spawnSync('age', ['--version']).status === 0
 const eventual = defineMap('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
 
+function backupsIn(folder: string): string[] {
+  return readdirSync(folder)
+    .filter((name) => /\.backup(\.age)?$/.test(name))
+    .sort()
+}
+
 /** Runs a cluster until two of its backups have a key, and returns the path of the newest backup. */
 async function leaveBackups(folder: string, parameters = ''): Promise<string> {
   const old = await open({ backup: `${folder}?every=1s&${parameters}` })
@@ -28,19 +34,14 @@ async function leaveBackups(folder: string, parameters = ''): Promise<string> {
   await nextBackup(old)
   await nextBackup(old)
   await old.close()
-  return join(
-    folder,
-    readdirSync(folder)
-      .sort()
-      .findLast((name) => !name.endsWith('.partial')) ?? '',
-  )
+  return join(folder, backupsIn(folder).at(-1) ?? '')
 }
 
 test('doctor and the metrics tell the age of the last good backup', async () => {
   const folder = join(scratch(), 'not/there')
   const { client, connect, http } = await startNode(folder)
   await until(async () => (await backupOf(client)).last !== undefined)
-  expect(readdirSync(folder).map((name) => statSync(join(folder, name)).mode & 0o777)).toEqual([0o600])
+  expect(backupsIn(folder).map((name) => statSync(join(folder, name)).mode & 0o777)).toEqual([0o600])
   expect((await troupe(['doctor'], connect)).stdout).toMatch(/last good backup: \d+ \w+ old/)
   const headers = { authorization: `Bearer ${(await troupe(['token'], connect)).stdout.trim()}` }
   const metrics = async (): Promise<string> => (await fetch(`${http}/metrics`, { headers })).text()
@@ -148,7 +149,9 @@ test('an empty cluster stays out of a history until troupe restore has loaded it
   expect(readdirSync(folder)).toEqual(before)
   expect((await troupe(['restore', folder], connect)).code).toBe(0)
   await nextBackup(client)
-  expect(readdirSync(folder).filter((name) => before.includes(name))).toEqual([])
+  expect(backupsIn(folder).filter((name) => before.includes(name))).toEqual(
+    before.filter((name) => name.endsWith('.backup')).slice(-1),
+  )
 })
 
 test('a cluster with data serves although its new target is unusable', async () => {
@@ -189,4 +192,21 @@ test('early calls of all kinds wait for the restoration, and a later start needs
 
   const alone = await opened(own)
   expect((await alone.map(eventual).get('key', LONG_TIMEOUT))?.value).toBe('old')
+})
+
+test('beside a living owner, only a cluster with restore=copy starts, and it changes nothing in the target', async () => {
+  const folder = scratch()
+  await leaveBackups(folder)
+  const owner = await opened({ backup: `${folder}?restore=automatic` })
+  const before = backupsIn(folder)
+  const refusal = { code: 'WRONG_CLUSTER', message: expect.stringContaining('restore=copy') }
+  await expect(open({ backup: `${folder}?restore=automatic` })).rejects.toMatchObject(refusal)
+  const staging = await open({ backup: `${folder}?every=1s&maxBackups=1&restore=copy` })
+  expect((await staging.map(things).get('key'))?.value).toBe('a private value')
+  await staging.close()
+  expect([backupsIn(folder), (await backupOf(owner)).failure]).toEqual([before, undefined])
+  const owners = (): string[] => readdirSync(folder).filter((name) => name.endsWith('.owner'))
+  expect(owners()).toHaveLength(1)
+  await owner.close()
+  await expect.poll(owners).toEqual([])
 })

@@ -84,7 +84,7 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
       const [name = ''] = /[^/]+\.age/.exec(url) ?? []
       if (method === 'DELETE' && url.includes('uploadId')) aborted = name
       if (url.includes('partNumber=2')) stalled ||= name
-      return method === 'PUT' && name === stalled
+      return method === 'PUT' && name !== '' && name === stalled
     }
     await fill(first.client, 18)
     await until(() => stalled !== '')
@@ -143,7 +143,8 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
     await Promise.all(others.map((replica) => replica.says('serves')))
     expect(await early).toBeDefined()
     expect(await (await fetch(`${api}/shop`, { headers })).text()).toContain('"quantity":7')
-    await until(() => s3.names('shop').every((name) => name > (history.at(-1) ?? '')))
+    // The last backup from before the loss stays.
+    await until(() => s3.names('shop').length === 3 && s3.names('shop')[0] === history.at(-1))
     expect((await backupOf(client)).failure).toBeUndefined()
   })
 })

@@ -187,26 +187,45 @@ test('the retention spares the last backup from before a cluster has lost the sh
   expect(archive.names.slice(0, -2)).toEqual([newest])
 })
 
-test('a target of version 0.4.0 is restored at once, and keeps the backups of that cluster, which may still run', async () => {
+/** Leaves two backups as version 0.4.0 does: without a kind, and without a record of ownership. */
+async function oldTarget(): Promise<MemoryArchive> {
   const { scene, archive, keeper } = await backedUp(OFTEN)
   keeper.halt()
   await scene.pass(1000)
-  const record = new SharedRecord(driverOf(scene))
-  await scene.settled(record.read({}).then(() => record.change({ kind: undefined })))
+  const record = new SharedRecord(keeper.driver)
+  await scene.settled(
+    record.read({}).then(() => record.change({ kind: undefined, number: archive.numbers.at(-1) ?? 0 })),
+  )
   const chunks = async function* () {
     const encoder = new BackupEncoder()
     yield TITLE
-    for await (const block of driverOf(scene).backups.blocks()) yield encoder.encode(block)
+    for await (const block of keeper.driver.backups.blocks()) yield encoder.encode(block)
   }
   await scene.settled(archive.write(archive.names.at(-1) ?? '', chunks()))
   archive.notes.clear()
+  return archive
+}
+
+test('a target of version 0.4.0 is restored at once, and keeps the backups of that cluster, which may still run', async () => {
+  const archive = await oldTarget()
   const { names } = archive
   const next = await begin(6)
   startKeeper(next, archive, { restores: true, ...OFTEN })
   await next.pass(2000)
   expect(await read(next)).toBe('first')
-  await next.pass(20_000)
+  await next.pass(10_000)
   expect(archive.names.slice(0, -2)).toEqual(names)
+})
+
+test('a running cluster of version 0.4.0 writes before its twin, which then leaves the target', async () => {
+  const archive = await oldTarget()
+  const { writes } = archive
+  const twin = await begin(6)
+  const keeper = startKeeper(twin, archive, { restores: true, everyMs: 20_000, aheadMs: 20_000 })
+  await twin.pass(15_000)
+  archive.files.set('00000009-20300101T000030Z-00000005.backup', new Uint8Array())
+  await twin.pass(10_000)
+  expect([archive.writes, archive.notes.size, failuresOf(keeper)]).toEqual([writes, 0, ['WRONG_CLUSTER']])
 })
 
 test('a last backup has all writes, waits for no lock of a dead node, and lets a successor restore at once', async () => {

@@ -4,7 +4,7 @@ import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import { BackupEncoder, TITLE } from '../backup/format.ts'
-import { type Listing, nameOf, ownerFileOf, readName, type StoredBackup } from './history.ts'
+import { type Listing, listingOf, nameOf, ownerFileOf, readName, type StoredBackup } from './history.ts'
 import { OtherOwner, type Ownership } from './ownership.ts'
 import { type BackupPorts, type Failure, failureOf } from './ports.ts'
 import type { BackupRecord, LastBackup, SharedRecord } from './record.ts'
@@ -29,13 +29,13 @@ export class BackupAttempt {
 
   /** Rejects if it has stored no backup. A restored cluster only takes its history over in its first attempt. */
   async run(keep: number): Promise<void> {
+    const { ancestor, kind, worker } = this.#record.value
+    if (ancestor !== undefined) return this.#inherit(await this.#claim())
+    await this.#review(await listingOf(this.#ports.archive))
     const listing = await this.#claim()
-    if (this.#record.value.ancestor !== undefined) return this.#inherit(listing)
-    // A node that stops makes its last backup without the lock, and may still be writing.
-    const { kind, worker } = this.#record.value
-    const mayBeWriting = kind === 'last' && worker !== undefined
-    await this.#review(listing.history)
     await this.#reserve(listing, 'scheduled')
+    // A node that stops makes its last backup without the lock, and may still be writing.
+    const mayBeWriting = kind === 'last' && worker !== undefined
     if (!mayBeWriting) await this.#ports.archive.sweep((name) => this.#isAbandoned(name))
     await this.#conclude(await this.#store(listing, keep))
   }
@@ -77,7 +77,7 @@ export class BackupAttempt {
   }
 
   /** Reports a backup that was cut off, and a last backup that has changed in the target. */
-  async #review(history: readonly StoredBackup[]): Promise<void> {
+  async #review({ history }: Listing): Promise<void> {
     const { worker, last, number, target } = this.#record.value
     if (worker !== undefined) {
       const message = `backup ${number} was cut off, because ${worker} has stopped or lost its cluster. The next one replaces it`

@@ -175,7 +175,13 @@ export class Ownership {
     return text
   }
 
-  #survey(): Promise<Survey> {
+  async #survey(): Promise<Survey> {
+    const survey = await this.#look()
+    // The answers are out of date if this process was paused while it waited for them.
+    return this.#time.clock.now() - survey.begunAt < RENEW_MS ? survey : this.#look()
+  }
+
+  #look(): Promise<Survey> {
     return this.#twice(async () => {
       const begunAt = this.#time.clock.now()
       const listing = await listingOf(this.#archive)

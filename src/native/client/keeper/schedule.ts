@@ -5,6 +5,7 @@
 
 import { pauseLength } from '../../../base/backoff.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
+import { lateAfter } from '../../../contract/model/backup.ts'
 import type { BackupRecord, LastBackup } from './record.ts'
 
 const AT_ONCE: Millis = Number.NEGATIVE_INFINITY
@@ -40,7 +41,7 @@ export class BackupSchedule {
   note(record: BackupRecord): void {
     const [known, now] = [this.#known, this.#clock.now()]
     const { last, failures, target } = record
-    if (last !== undefined && last.name !== known?.last?.name) this.#appeared(last, now)
+    if (last !== undefined && last.name !== known?.last?.name) this.#appeared(last, now, record)
     if (failures === 0 && last === undefined) this.#dueAt = AT_ONCE
     if (failures > 0 && failures !== known?.failures)
       this.#dueAt = now + pauseLength({ firstMs: FIRST_RETRY_MS, longestMs: this.#everyMs }, failures - 1)
@@ -50,11 +51,13 @@ export class BackupSchedule {
     this.#knownAt = now
   }
 
-  #appeared({ savedAt, tookMs }: LastBackup, now: Millis): void {
+  #appeared({ savedAt, tookMs }: LastBackup, now: Millis, { number, sparedUpTo = 0 }: BackupRecord): void {
     const byClock = this.#clock.wallTime() - savedAt
     const oldest = tookMs === undefined ? Number.POSITIVE_INFINITY : tookMs + now - this.#knownAt
     this.#savedAt = now - Math.min(Math.max(byClock, tookMs ?? 0), oldest)
     if (this.#known === undefined && byClock < -MOST_SKEW_MS) this.#dueAt = AT_ONCE
-    else this.#dueAt = this.#savedAt + this.#everyMs
+    else if (number > sparedUpTo) this.#dueAt = this.#savedAt + this.#everyMs
+    // The cluster has restored a backup of version 0.4.0. If that cluster still runs, it writes first and keeps its target.
+    else this.#dueAt = Math.min(now + this.#everyMs, this.#savedAt + lateAfter(this.#everyMs))
   }
 }

@@ -23,8 +23,9 @@ test.each([
   ['/backups?every=1s&keep=1d', /1 to 10000 backups, not 86400: shorten it/],
   ['/backups?keep=1&keep=2', /twice/],
   ['/backups?key=', /is empty/],
-  ['/backups?restore=yes', /'automatic' or 'manual'/],
+  ['/backups?restore=yes', /'automatic', 'copy' or 'manual'/],
   ['/backups?restore=automatic&recipient=age1abc', /without a key/],
+  ['/backups?restore=copy&recipient=age1abc', /restore=copy.*without a key/],
   ['/backups?region=eu-west-1', /only for S3/],
   ['s3://bucket?endpoint=localhost:9000', /a URL such as/],
 ])("the option '%s' is refused with its rule", (backup, message) => {
