@@ -12,7 +12,7 @@ import { until } from './os-process.ts'
 
 async function start(backup: string) {
   const started = vi.spyOn(NodeBackups.prototype, 'start')
-  const settings = parseOptions({ backup, logLevel: 'silent' })
+  const settings = parseOptions({ backup })
   const engine = await startInlineEngine(settings, new ProcessLog(settings))
   const backups = required(started.mock.contexts[0] as NodeBackups | undefined, 'the backups')
   started.mockRestore()

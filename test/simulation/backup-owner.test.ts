@@ -77,6 +77,13 @@ test('a node that has outlived the majority does not keep a new cluster out', as
   expect(await read(next)).toBe('first')
 })
 
+test('a new cluster restores from a target that is too full for its record, and reports that', async () => {
+  const { archive } = await backedUp()
+  archive.writeNote = () => Promise.reject(new TroupeError('FULL', 'no room'))
+  const { keeper, value } = await successor(archive)
+  expect([value, ...failuresOf(keeper)]).toEqual(['first', 'FULL'])
+})
+
 test('a copy restores beside the living owner, and changes nothing in the target', async () => {
   const { scene, archive, keeper } = await backedUp(HOURLY)
   const staging = await begin(6)

@@ -5,7 +5,7 @@
 
 import { defined } from '../../../base/argument.ts'
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
-import { ignoreConflict, isTroupeError, TroupeError } from '../../../base/error.ts'
+import { ignoreConflict, ignoring, isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { describeProgress, type RestoreProgress } from '../../../contract/model/backup.ts'
@@ -18,6 +18,8 @@ const POLL_MS: Millis = 100
 const ANSWER_MS: Millis = 2000
 const LOG_MS: Millis = 5000
 const RETRIES: Pauses = { firstMs: 1000, longestMs: 15_000 }
+/** A target that takes no writes must not prevent the restore. The first backup reports it. */
+const ignoreUnwritable = ignoring('FULL', 'FORBIDDEN', 'DIRECTORY_UNUSABLE')
 
 export class FirstStart {
   readonly #ports: BackupPorts
@@ -86,7 +88,7 @@ export class FirstStart {
     let endRenewals: (() => void) | undefined
     // The claim follows the check, so a cluster that cannot read the backup leaves the target as it is.
     const claim = async (): Promise<void> => {
-      await this.#ownership?.claim(cluster, { signal, admit })
+      await this.#ownership?.claim(cluster, { signal, admit }).catch(ignoreUnwritable)
       endRenewals ??= this.#ownership?.keep(cluster)
     }
     try {
