@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
+import { pause } from '../../src/call/pause.ts'
 import { CATALOGUE } from '../../src/contract/convention/catalogue.ts'
 import { BackupEncoder, TITLE } from '../../src/native/client/backup/format.ts'
 import { LEASE_MS, RENEW_MS } from '../../src/native/client/keeper/ownership.ts'
@@ -282,9 +283,10 @@ test('all nodes show the steps of a restore, and the restoring one logs them', a
   const { archive } = await backedUp()
   const scene = await begin(6)
   const [first, other] = [0, 1].map((at) => startKeeper(scene, archive, { at, restores: true }))
-  await scene.pass(TAKEOVER_MS)
+  archive.afterReading = () => pause({ clock: scene.cluster.queue, scheduler: scene.cluster.queue }, 6000)
+  await scene.pass(TAKEOVER_MS + 12_000)
   const stepsOf = (keeper?: Keeper) => [...new Set(keeper?.states.flatMap(({ progress }) => progress?.step ?? []))]
   expect(stepsOf(first)).toEqual(['waiting', 'checking', 'loading'])
-  expect(stepsOf(other)).toContain('waiting')
-  expect(first?.logged.join('\n')).toMatch(/RESTORING .*waits.*\nRESTORING .*checked.*\nRESTORING .*loaded 0% of 1 MB/)
+  expect(stepsOf(other)).toEqual(stepsOf(first))
+  expect(first?.logged.join('\n')).toMatch(/RESTORING .*waits.*\nRESTORING .*loaded 0% of 1 MB/)
 })

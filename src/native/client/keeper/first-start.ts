@@ -27,7 +27,8 @@ export class FirstStart {
   /** How often the present attempt has begun to read its backup. The first reading checks it, and the second loads it. */
   #readings = 0
   #failure: Failure | undefined
-  #logged = { step: '', at: 0 }
+  /** When the log gets the next line about the progress. A short restore needs none. */
+  #logAt: Millis | undefined
 
   /** @param ownership undefined for a copy, which never owns the target */
   constructor(ports: BackupPorts, ownership: Ownership | undefined) {
@@ -142,10 +143,10 @@ export class FirstStart {
 
   #advance(progress: RestoreProgress, failure: Failure | undefined): void {
     const { clock, log } = this.#ports
-    const { step, at } = this.#logged
     this.#publish(failure, progress)
-    if (progress.step === step && (step === 'waiting' || clock.now() - at < LOG_MS)) return
-    this.#logged = { step: progress.step, at: clock.now() }
+    this.#logAt ??= clock.now() + LOG_MS
+    if (failure !== undefined || clock.now() < this.#logAt) return
+    this.#logAt = clock.now() + LOG_MS
     log.add({ level: 'info', module: 'backup', code: 'RESTORING', message: describeProgress(progress) })
   }
 

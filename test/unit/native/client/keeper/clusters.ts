@@ -1,6 +1,5 @@
 /** Clusters that share a slow target in virtual time. Their keepers are real, and their only data is the shared record. */
 
-import { setImmediate } from 'node:timers/promises'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import { pause } from '../../../../../src/call/pause.ts'
@@ -38,7 +37,7 @@ export class World {
 
   async pass(duration: number): Promise<void> {
     const end = this.queue.now() + duration
-    do await setImmediate()
+    do await new Promise(setImmediate)
     while (this.queue.step(end))
   }
 }

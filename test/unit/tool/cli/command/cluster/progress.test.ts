@@ -79,6 +79,13 @@ test('a restoration shows the part of the file that it has loaded, and after two
   ])
 })
 
+test('a restoration shows the part of the file that it has checked', async () => {
+  const terminal = backingUp()
+  writeFileSync(file, new Uint8Array(800))
+  await terminal.run(['restore', file, '--dry-run'])
+  expect(terminal.progress).toEqual(['[####################] 100%  800 B of 800 B checked'])
+})
+
 test('`troupe leave` counts the moves that have left the plan, and says when they are paused', async () => {
   const terminal = Object.assign(new FakeTerminal(), { drawsProgress: true })
   const move = (shard: number) => ({ kind: 'replicas', shard, group: shard + 1, from: ['n1'], to: ['n4'] }) as const
