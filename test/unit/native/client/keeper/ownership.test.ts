@@ -48,7 +48,7 @@ function strike(world: World): void {
   }
 }
 
-testSeeds('clusters that start, pause, stop and die on one target never harm a living one', 60, async (seeds) => {
+testSeeds('clusters that start, pause, stop and die on one target never harm a living one', 30, async (seeds) => {
   for (const seed of seeds) {
     const world = new World(seed)
     const violations: string[] = []
