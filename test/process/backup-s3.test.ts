@@ -38,16 +38,13 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
     await s3.close()
   })
 
-  test('each fault of the target has its code, keeps the last good backup, and ends by itself', async () => {
+  test('each lasting fault of the target has its code, keeps the last good backup, and ends by itself', async () => {
     const { client } = await startNode(`${s3.address('faults')}&every=1s&keep=1`, s3.environment)
     const faults: readonly (readonly [string, RegExp, (response: ServerResponse) => unknown])[] = [
       ['FULL', /^PUT/, (response) => refuse(response, 507, 'XMinioStorageFull')],
       ['FORBIDDEN', /^PUT/, (response) => refuse(response, 403, 'AccessDenied')],
       ['FORBIDDEN', /list-type/, (response) => refuse(response, 400, 'AccessDenied')],
-      ['UNREACHABLE', /./, (response) => response.destroy()],
-      ['TIMEOUT', /^PUT/, () => {}],
       ['DATA_DAMAGED', /^PUT/, (response) => response.end()],
-      ['ADDRESS_INVALID', /list-type/, (response) => response.end('<html><body>Log in</body></html>')],
     ]
     for (const [code, requests, answer] of faults) {
       await nextBackup(client)
@@ -95,6 +92,10 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
     expect(aborted).toBe(stalled)
     expect(s3.names('cut')).not.toContain(stalled)
     for (const address of [s3.address('cut'), s3.address(`cut/${name}`)]) {
+      // The command must not end during the pause before it repeats a download.
+      let downloads = 0
+      s3.intercept = ({ headers }, response) =>
+        headers.range !== undefined && ++downloads === 2 && response.destroy().destroyed
       const { stdout } = await troupe(['restore', address, '--key', key, '--dry-run', '--json'], s3.environment)
       expect(JSON.parse(stdout).bytes).toBeGreaterThan(18_000_000)
     }

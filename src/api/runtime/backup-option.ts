@@ -20,9 +20,14 @@ export interface BackupSettings {
   readonly recipients: readonly string[]
   readonly endpoint: string | undefined
   readonly region: string | undefined
+  /** Whether the name of the bucket is in the path or in the host name. */
+  readonly addressing: 'path' | 'virtual' | undefined
+  /** The prefix of the variables with the login, in the place of `AWS`. */
+  readonly credentials: string | undefined
 }
 
-const PARAMETERS = ['every', 'retention', 'maxBackups', 'restore', 'key', 'recipient', 'endpoint', 'region']
+const OF_BUCKETS = ['endpoint', 'region', 'addressing', 'credentials']
+const PARAMETERS = ['every', 'retention', 'maxBackups', 'restore', 'key', 'recipient', ...OF_BUCKETS]
 const [SHORTEST_MS, LONGEST_MS] = [1000, 30 * 86_400_000]
 const [USUALLY_KEPT, MOST_KEPT] = [24, 10_000]
 const DIGITS = /^\d+$/
@@ -43,7 +48,7 @@ export function parseBackup(raw: unknown, name: string): BackupSettings {
   const target = targetOf(place, name)
   checkNames(query, target, name)
   const part = (parameter: string): string => `\`${parameter}\` in ${name}`
-  const { every = '1h', restore = 'manual', key, endpoint, region } = Object.fromEntries(query)
+  const { every = '1h', restore = 'manual', key } = Object.fromEntries(query)
   const recipients = query.getAll('recipient')
   const everyMs = millisOf(every)
   if (!(everyMs >= SHORTEST_MS && everyMs <= LONGEST_MS))
@@ -52,11 +57,27 @@ export function parseBackup(raw: unknown, name: string): BackupSettings {
   const [restores, isCopy] = [restore !== 'manual', restore === 'copy']
   if (restores && recipients.length > 0 && key === undefined)
     throw invalidArgument(`${part(`restore=${restore}`)} cannot open encrypted backups without a key: add \`key=FILE\``)
+  return { target, everyMs, keep: countOf(query, everyMs, part), restores, isCopy, key, recipients, ...serverOf(query, part) }
+}
+
+function serverOf(
+  query: URLSearchParams,
+  part: (parameter: string) => string,
+): Pick<BackupSettings, 'endpoint' | 'region' | 'addressing' | 'credentials'> {
+  const { endpoint, region, addressing, credentials } = Object.fromEntries(query)
   if (endpoint !== undefined && !(/^https?:\/\//.test(endpoint) && URL.canParse(endpoint)))
     throw badArgument(part('endpoint'), "a URL such as 'https://s3.example.org'", endpoint)
   if (region !== undefined && /[^\w-]/.test(region))
     throw badArgument(part('region'), "a name such as 'eu-west-1'", region)
-  return { target, everyMs, keep: countOf(query, everyMs, part), restores, isCopy, key, recipients, endpoint, region }
+  if (addressing !== undefined && addressing !== 'path' && addressing !== 'virtual')
+    throw badArgument(part('addressing'), "'path' or 'virtual'", addressing)
+  // The error leaves out the value, which may be a key. The keys of S3 servers have 20 characters or more.
+  if (credentials !== undefined && !/^[A-Z][A-Z\d_]{0,18}$/.test(credentials))
+    throw invalidArgument(
+      `${part('credentials')} must be a prefix of variables, with at most 19 capital letters, digits and '_': ` +
+        'write `credentials=BACKUP`, and set BACKUP_ACCESS_KEY_ID and BACKUP_SECRET_ACCESS_KEY',
+    )
+  return { endpoint, region, addressing, credentials }
 }
 
 /** These errors do not show the value, because errors are logged. */
@@ -83,7 +104,7 @@ function checkNames(query: URLSearchParams, target: string, name: string): void 
     if (value === '') throw invalidArgument(`\`${parameter}\` in ${name} is empty: give it a value, or leave it out`)
     if (parameter !== 'recipient' && query.getAll(parameter).length > 1)
       throw invalidArgument(`${name} has \`${parameter}\` twice: remove one`)
-    if (!isBucket(target) && ['endpoint', 'region'].includes(parameter))
+    if (!isBucket(target) && OF_BUCKETS.includes(parameter))
       throw invalidArgument(`\`${parameter}\` in ${name} is only for S3: begin with 's3://', or leave it out`)
   }
 }

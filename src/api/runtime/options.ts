@@ -155,7 +155,8 @@ export interface OpenOptions extends LogOptions {
   readonly memoryMb?: number
   /**
    * The folder or S3 address to which the cluster backs itself up, such as `'s3://bucket/shop?every=1h&retention=7d'`. Further
-   * parameters are `restore=automatic`, `restore=copy`, `key`, `recipient`, `endpoint` and `region`. Default: no backups.
+   * parameters are `restore`, `key`, `recipient`, `endpoint`, `region`, `addressing` and `credentials`.
+   * Default: no backups.
    */
   readonly backup?: string
   /** The address `host:port` of the HTTP server with the console, the HTTP API, health checks and metrics. Default: none. */

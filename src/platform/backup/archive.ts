@@ -1,31 +1,32 @@
-/** Opens the target of backups: adds encryption, the check of each write and limits of time to a folder or a bucket. */
+/** Opens the target of backups: adds encryption and the check of each write to a folder or a bucket. */
 
 import { createHash, type Hash } from 'node:crypto'
 import { resolve } from 'node:path'
 import { Readable } from 'node:stream'
-import { clearTimeout, setTimeout } from 'node:timers'
 import { type BackupSettings, isBucket } from '../../api/runtime/backup-option.ts'
-import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
-import { JoinedSignal } from '../../call/aborts.ts'
-import { orAborted } from '../../call/pause.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { RetryPorts } from '../../call/retry.ts'
 import type { Archive, StoredFile } from '../../native/client/keeper/ports.ts'
+import { realPorts } from '../system/ports.ts'
 import { openBucket } from './bucket.ts'
 import { decrypted, encrypted, loadKeys } from './encryption.ts'
 import { FolderStore } from './folder.ts'
-import { type Ask, PART_BYTES, type Store } from './store.ts'
+import { requestsTo } from './requests.ts'
+import { PART_BYTES, type Store } from './store.ts'
 
-/** A request may take as long as the interval of the backups, within these bounds. */
-const [LEAST_TIMEOUT_MS, MOST_TIMEOUT_MS] = [10_000, 60_000]
 const READ_BYTES = 4 * 2 ** 20
 /** All notes have this size, so a read needs no list. */
 const NOTE_BYTES = 80
 
 /** Does not touch the target yet. Rejects if a key is invalid, or if the client of S3 is missing. */
-export async function openArchive(settings: BackupSettings, signal?: AbortSignal): Promise<Archive> {
-  const { target, everyMs } = settings
+export async function openArchive(
+  settings: BackupSettings,
+  signal?: AbortSignal,
+  ports: RetryPorts = realPorts(),
+): Promise<Archive> {
+  const { target } = settings
   const keys = await loadKeys(settings)
-  const ask = within(Math.min(Math.max(everyMs, LEAST_TIMEOUT_MS), MOST_TIMEOUT_MS), target, signal)
+  const ask = requestsTo(settings, ports, signal)
   const store = isBucket(target) ? await openBucket(settings, ask) : new FolderStore(resolve(target), ask)
   return {
     target,
@@ -46,34 +47,27 @@ export async function openArchive(settings: BackupSettings, signal?: AbortSignal
   }
 }
 
-function within(timeoutMs: Millis, target: string, closed: AbortSignal | undefined): Ask {
-  return async (action, request) => {
-    const end = new JoinedSignal([closed])
-    const message = `cannot ${action} ${target} within ${timeoutMs / 1000} s: check its server and the network`
-    const timer = setTimeout(() => end.abort(new TroupeError('TIMEOUT', message)), timeoutMs)
-    try {
-      end.signal.throwIfAborted()
-      return await orAborted(request(end.signal), end.signal)
-    } finally {
-      clearTimeout(timer)
-      end.release()
-    }
-  }
+/** Deletes a file only if it is known to be damaged. */
+async function writeChecked(store: Store, name: string, chunks: AsyncIterable<Uint8Array>): Promise<StoredFile> {
+  const written = createHash('sha256')
+  await store.write(name, inParts(chunks, written))
+  const file = await readBack(store, name, written.digest()).catch((error: unknown) => {
+    if (!isTroupeError(error) || error.code === 'DATA_DAMAGED') throw error
+    throw new TroupeError(error.code, `${name} stays in the target without a check: ${error.message}`, { cause: error })
+  })
+  if (file !== undefined) return file
+  await store.remove(name).catch(() => {})
+  throw new TroupeError('DATA_DAMAGED', `the target has cut off or changed ${name}: check its storage`)
 }
 
-/** Compares hashes, because a node with only a recipient cannot decrypt what it has written. */
-async function writeChecked(store: Store, name: string, chunks: AsyncIterable<Uint8Array>): Promise<StoredFile> {
-  const [written, read] = [createHash('sha256'), createHash('sha256')]
-  await store.write(name, inParts(chunks, written))
-  try {
-    const file = (await store.list()).find((stored) => stored.name === name) ?? { name, bytes: 0 }
-    for await (const part of partsOf(store, file)) read.update(part)
-    if (read.digest().equals(written.digest())) return file
-    throw new TroupeError('DATA_DAMAGED', `the target has cut off or changed ${name}: check its storage`)
-  } catch (error) {
-    await store.remove(name).catch(() => {})
-    throw error
-  }
+/** Undefined if the file differs. Compares hashes, because a node with only a recipient cannot decrypt its files. */
+async function readBack(store: Store, name: string, hash: Buffer): Promise<StoredFile | undefined> {
+  const file = (await store.list()).find((stored) => stored.name === name)
+  if (file === undefined)
+    throw new TroupeError('DATA_DAMAGED', `the target has accepted ${name}, but does not list it: check its storage`)
+  const read = createHash('sha256')
+  for await (const part of partsOf(store, file)) read.update(part)
+  return read.digest().equals(hash) ? file : undefined
 }
 
 /** Yields parts of {@link PART_BYTES}, and then the rest. Each is valid until the next. */

@@ -1,36 +1,19 @@
 /** Keeps backups in a bucket of S3, where an object appears whole or not at all. */
 
 import { createHash } from 'node:crypto'
-import type { CompletedPart, S3, S3ServiceException } from '@aws-sdk/client-s3'
+import type * as Sdk from '@aws-sdk/client-s3'
 import type { BackupSettings } from '../../api/runtime/backup-option.ts'
-import { type ErrorCode, TroupeError } from '../../base/error.ts'
+import { invalidArgument } from '../../base/argument.ts'
+import { TroupeError } from '../../base/error.ts'
 import type { StoredFile } from '../../native/client/keeper/ports.ts'
 import { checkVersion } from '../system/library-versions.ts'
+import { BucketRequests, unfinished } from './bucket-requests.ts'
 import { type Ask, PART_BYTES, type Store } from './store.ts'
 
 const MOST_PARTS = 10_000
 
-/** The code and the remedy for the name or the HTTP status of an error. The first match counts. */
-const REFUSALS: readonly (readonly [RegExp, ErrorCode, string])[] = [
-  [/Quota|StorageFull|507/, 'FULL', 'make room for one backup more than the cluster keeps'],
-  [/RequestTimeTooSkewed/, 'UNAUTHENTICATED', 'correct the clock of this node'],
-  [/Redirect|AuthorizationHeaderMalformed|301/, 'ADDRESS_INVALID', 'set `region` to that of the bucket'],
-  [
-    /Credentials|AccessKey|Signature|Token|401/,
-    'UNAUTHENTICATED',
-    'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the role of this machine',
-  ],
-  [
-    /AccessDenied|403/,
-    'FORBIDDEN',
-    'allow this login to list, get, put and delete objects, and check the clock of this node',
-  ],
-  [/404/, 'NOT_FOUND', 'correct the address, or create the bucket'],
-  [/SlowDown|429/, 'OVERLOADED', 'check the load of the server'],
-  [/ 5\d\d/, 'UNREACHABLE', 'check the server, and that it has room'],
-]
-
-export async function openBucket({ target, endpoint, region }: BackupSettings, ask: Ask): Promise<Store> {
+export async function openBucket(settings: BackupSettings, ask: Ask): Promise<Store> {
+  const { target, endpoint, region, addressing, credentials } = settings
   checkVersion('@aws-sdk/client-s3')
   const sdk = await import('@aws-sdk/client-s3').catch((cause: unknown) => {
     const message = `${target} needs the package @aws-sdk/client-s3: install it beside troupe, with \`npm install @aws-sdk/client-s3\``
@@ -41,25 +24,46 @@ export async function openBucket({ target, endpoint, region }: BackupSettings, a
     region: region ?? (AWS_REGION || 'us-east-1'),
     followRegionRedirects: true,
     ...(endpoint !== undefined && { endpoint }),
-    forcePathStyle: Boolean(endpoint ?? AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL),
+    ...(credentials !== undefined && { credentials: loginIn(credentials, target) }),
+    forcePathStyle:
+      addressing === undefined ? Boolean(endpoint ?? AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) : addressing === 'path',
+    // The client would give up within a second, and never repeats a download that has begun.
+    maxAttempts: 1,
     // Many servers lack the newer checksums. All of them know MD5.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
   })
-  return new BucketStore(client, target, ask)
+  return new BucketStore(sdk, new BucketRequests(client, settings, ask), target)
+}
+
+/** Reads the login from the variables whose names begin with `prefix`. */
+function loginIn(prefix: string, target: string): NonNullable<Sdk.S3ClientConfig['credentials']> {
+  const read = (name: string): string => process.env[`${prefix}_${name}`]?.trim() ?? ''
+  const missing = ['ACCESS_KEY_ID', 'SECRET_ACCESS_KEY'].find((name) => read(name) === '')
+  if (missing !== undefined)
+    throw invalidArgument(
+      `\`credentials\` of ${target} needs the variable ${prefix}_${missing}: set it, or leave \`credentials\` out`,
+    )
+  const sessionToken = read('SESSION_TOKEN')
+  return {
+    accessKeyId: read('ACCESS_KEY_ID'),
+    secretAccessKey: read('SECRET_ACCESS_KEY'),
+    ...(sessionToken !== '' && { sessionToken }),
+  }
 }
 
 class BucketStore implements Store {
-  readonly #client: S3
+  readonly #sdk: typeof Sdk
+  readonly #requests: BucketRequests
   readonly #target: string
-  readonly #timed: Ask
   readonly #folder: { readonly Bucket: string; readonly Prefix: string }
+  #speaksS3 = false
 
-  constructor(client: S3, target: string, ask: Ask) {
+  constructor(sdk: typeof Sdk, requests: BucketRequests, target: string) {
     const [bucket = '', ...path] = `${target}/`.slice('s3://'.length).split(/\/+/)
-    this.#client = client
+    this.#sdk = sdk
+    this.#requests = requests
     this.#target = target
-    this.#timed = ask
     this.#folder = { Bucket: bucket, Prefix: path.join('/') }
   }
 
@@ -68,13 +72,9 @@ class BucketStore implements Store {
     let next: string | undefined
     do {
       const request = { ...this.#folder, Delimiter: '/', ContinuationToken: next }
-      const page = await this.#ask('list', (call) => this.#client.listObjectsV2(request, call))
-      // The client takes any web page for an empty list, with which a new cluster would start without its data.
-      if (page.Name === undefined && page.IsTruncated === undefined)
-        throw new TroupeError(
-          'ADDRESS_INVALID',
-          `the server of ${this.#target} does not speak S3: correct \`endpoint\``,
-        )
+      const page = await this.#requests.ask('list', async (send) =>
+        this.#checked(await send(new this.#sdk.ListObjectsV2Command(request))),
+      )
       for (const { Key, Size = 0 } of page.Contents ?? []) files.push({ name: this.#nameOf(Key), bytes: Size })
       next = page.IsTruncated === true ? page.NextContinuationToken : undefined
     } while (next !== undefined)
@@ -83,21 +83,30 @@ class BucketStore implements Store {
 
   read(name: string, offset: number, length: number): Promise<Uint8Array> {
     const request = { ...this.#object(name), Range: `bytes=${offset}-${offset + length - 1}` }
-    return this.#ask(`read ${name} in`, async (call) => {
-      const { Body } = await this.#client.getObject(request, call)
-      return (await Body?.transformToByteArray()) ?? new Uint8Array()
+    return this.#requests.ask(`read ${name} in`, async (send) => {
+      const { Body, ContentRange } = await send(new this.#sdk.GetObjectCommand(request))
+      const range = Buffer.allocUnsafe(length)
+      let received = 0
+      for await (const chunk of Body as AsyncIterable<Buffer>) {
+        chunk.copy(range, received)
+        received += chunk.length
+        if (received > length) break
+      }
+      if (received !== length || Number(/\d+/.exec(ContentRange ?? '') ?? offset) !== offset)
+        throw unfinished('WrongRange')
+      return range
     })
   }
 
   async write(name: string, parts: AsyncIterable<Uint8Array>): Promise<void> {
-    const [client, object] = [this.#client, this.#object(name)]
-    const done: CompletedPart[] = []
+    const [sdk, requests, object] = [this.#sdk, this.#requests, this.#object(name)]
+    const done: Sdk.CompletedPart[] = []
     let id: string | undefined
     try {
       for await (const part of parts) {
         const content = { ...object, Body: part, ContentMD5: createHash('md5').update(part).digest('base64') }
         if (id === undefined && part.length < PART_BYTES) {
-          await this.#ask('write to', (call) => client.putObject(content, call))
+          await requests.ask('write to', (send) => send(new sdk.PutObjectCommand(content)))
           return
         }
         if (done.length === MOST_PARTS)
@@ -105,13 +114,16 @@ class BucketStore implements Store {
             'TOO_LARGE',
             `a backup in S3 has at most ${MOST_PARTS * PART_BYTES} bytes: use a folder`,
           )
-        id ??= (await this.#ask('write to', (call) => client.createMultipartUpload(object, call))).UploadId
+        id ??= await requests.ask('write to', async (send) =>
+          given((await send(new sdk.CreateMultipartUploadCommand(object))).UploadId),
+        )
         const request = { ...content, UploadId: id, PartNumber: done.length + 1 }
-        const { ETag } = await this.#ask('write to', (call) => client.uploadPart(request, call))
+        const ETag = await requests.ask('write to', async (send) =>
+          given((await send(new sdk.UploadPartCommand(request))).ETag),
+        )
         done.push({ ETag, PartNumber: request.PartNumber })
       }
-      const whole = { ...object, UploadId: id, MultipartUpload: { Parts: done } }
-      await this.#ask('write to', (call) => client.completeMultipartUpload(whole, call))
+      await this.#complete({ ...object, UploadId: id, MultipartUpload: { Parts: done } })
     } catch (error) {
       // The next backup removes the parts if this fails too.
       if (id !== undefined) await this.#abandon(name, id).catch(() => {})
@@ -120,18 +132,55 @@ class BucketStore implements Store {
   }
 
   async remove(name: string): Promise<void> {
-    await this.#ask(`delete ${name} in`, (call) => this.#client.deleteObject(this.#object(name), call))
+    await this.#requests.ask(`delete ${name} in`, (send) =>
+      send(new this.#sdk.DeleteObjectCommand(this.#object(name))).catch(unless('NoSuchKey')),
+    )
   }
 
   async sweep(isAbandoned: (name: string) => boolean): Promise<void> {
-    const { Uploads = [] } = await this.#ask('list', (call) => this.#client.listMultipartUploads(this.#folder, call))
+    const { Uploads = [] } = await this.#requests.ask(
+      'list',
+      (send) => send(new this.#sdk.ListMultipartUploadsCommand(this.#folder)),
+      'brief',
+    )
     for (const { Key, UploadId } of Uploads)
       if (isAbandoned(this.#nameOf(Key))) await this.#abandon(this.#nameOf(Key), UploadId)
   }
 
+  /**
+   * An attempt whose answer was lost may have joined the parts, or may still do so. Many servers know the upload no longer
+   * then. No two uploads have the same name, so the object shows the outcome.
+   */
+  #complete(upload: Sdk.CompleteMultipartUploadCommandInput): Promise<void> {
+    const { Bucket, Key } = upload
+    let attempts = 0
+    return this.#requests.ask('write to', async (send) => {
+      const isRepeated = attempts++ > 0
+      const page = isRepeated ? await send(new this.#sdk.ListObjectsV2Command({ Bucket, Prefix: Key })) : undefined
+      if (page?.Contents?.some((object) => object.Key === Key) === true) return
+      const result = await send(new this.#sdk.CompleteMultipartUploadCommand(upload)).catch((error: Error) => {
+        throw isRepeated && error.name === 'NoSuchUpload' ? unfinished(error.name) : error
+      })
+      given(result.ETag)
+    })
+  }
+
   async #abandon(name: string, id: string | undefined): Promise<void> {
     const upload = { ...this.#object(name), UploadId: id }
-    await this.#ask(`delete ${name} in`, (call) => this.#client.abortMultipartUpload(upload, call))
+    await this.#requests.ask(
+      `delete ${name} in`,
+      (send) => send(new this.#sdk.AbortMultipartUploadCommand(upload)).catch(unless('NoSuchUpload')),
+      'brief',
+    )
+  }
+
+  /** The client takes any web page for an empty list, with which a new cluster would start without its data. */
+  #checked(page: Sdk.ListObjectsV2Output): Sdk.ListObjectsV2Output {
+    const isList = page.Name !== undefined || page.IsTruncated !== undefined
+    this.#speaksS3 ||= isList
+    if (isList) return page
+    if (this.#speaksS3) throw unfinished('NoList')
+    throw new TroupeError('ADDRESS_INVALID', `the server of ${this.#target} does not speak S3: correct \`endpoint\``)
   }
 
   #object(name: string): { readonly Bucket: string; readonly Key: string } {
@@ -141,16 +190,17 @@ class BucketStore implements Store {
   #nameOf(key = ''): string {
     return key.slice(this.#folder.Prefix.length)
   }
+}
 
-  #ask<Answer>(action: string, request: (call: { abortSignal: AbortSignal }) => Promise<Answer>): Promise<Answer> {
-    return this.#timed(action, (abortSignal) =>
-      request({ abortSignal }).catch((error: Partial<S3ServiceException> & NodeJS.ErrnoException) => {
-        // Leave out the server's message, which may quote the login.
-        const reason = `${error.code ?? error.name} ${error.$metadata?.httpStatusCode ?? ''}`.trim()
-        const [, code = 'UNREACHABLE', remedy = 'check `endpoint`, the network and the server'] =
-          REFUSALS.find(([pattern]) => pattern.test(reason)) ?? []
-        throw new TroupeError(code, `cannot ${action} ${this.#target} (${reason}): ${remedy}`)
-      }),
-    )
+/** S3 may send the status 200 before it knows the outcome. Only a field of the result proves a success. */
+function given(field: string | undefined): string {
+  if (field === undefined) throw unfinished('NoResult')
+  return field
+}
+
+/** Ignores the error by which a server says that an earlier attempt has deleted something already. */
+function unless(name: string): (error: Error) => void {
+  return (error) => {
+    if (error.name !== name) throw error
   }
 }

@@ -73,7 +73,7 @@ export class FolderStore implements Store {
 
   /** Runs one request at a time. Otherwise a mount that hangs would take all threads of Node's pool, which the node needs. */
   #ask<Answer>(action: string, request: () => Promise<Answer>): Promise<Answer> {
-    return this.#timed(action, (signal) => {
+    return this.#timed(action, ({ signal }) => {
       const answer = this.#previous.then(() => {
         signal.throwIfAborted()
         return request()

@@ -2,8 +2,21 @@
 
 import type { StoredFile } from '../../native/client/keeper/ports.ts'
 
-/** Runs one request to the target within its time. `action` names it in errors, such as `list`. */
-export type Ask = <Answer>(action: string, request: (signal: AbortSignal) => Promise<Answer>) => Promise<Answer>
+export interface Attempt {
+  readonly signal: AbortSignal
+  /** Notes that bytes have flowed. Only silence ends an attempt. */
+  moved(): void
+}
+
+/** For how long after its first failure a request is repeated. */
+export type Patience = 'none' | 'brief' | 'long'
+
+/** Runs one request to the target, and repeats it as `patienceAfter` says. `action` names it in errors, such as `list`. */
+export type Ask = <Answer>(
+  action: string,
+  request: (attempt: Attempt) => Promise<Answer>,
+  patienceAfter?: (error: unknown) => Patience,
+) => Promise<Answer>
 
 /** Files are written in parts of this size. S3 takes 10,000 parts, so a backup there has at most 156 GiB. */
 export const PART_BYTES: number = 16 * 2 ** 20

@@ -28,6 +28,9 @@ test.each([
   ['/backups?restore=copy&recipient=age1abc', /restore=copy.*without a key/],
   ['/backups?region=eu-west-1', /only for S3/],
   ['s3://bucket?endpoint=localhost:9000', /a URL such as/],
+  ['s3://bucket?addressing=host', /'path' or 'virtual', got 'host'/],
+  ['s3://bucket?credentials=AKIAIOSFODNN7EXAMPLE', /a prefix of variables/],
+  ['/backups?credentials=BACKUP', /only for S3/],
 ])("the option '%s' is refused with its rule", (backup, message) => {
   expect(() => parseOptions({ backup })).toThrow(message)
 })
@@ -36,6 +39,7 @@ test.each([
   's3://user:hid/den@bucket',
   's3://bucket?endpoint=https://user:hid/den@host',
   's3://bucket?secret=hid/den',
+  's3://bucket?credentials=user:hid/den',
   '/backups?key=AGE-SECRET-KEY-1hid/den',
 ])("the error for '%s' does not quote the secret", (backup) => {
   const error = { code: 'INVALID_ARGUMENT', message: expect.not.stringContaining('hid/den') }
