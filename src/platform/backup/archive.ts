@@ -11,10 +11,13 @@ import { realPorts } from '../system/ports.ts'
 import { openBucket } from './bucket.ts'
 import { decrypted, encrypted, loadKeys } from './encryption.ts'
 import { FolderStore } from './folder.ts'
+import { collecting } from './garbage.ts'
 import { requestsTo } from './requests.ts'
 import { PART_BYTES, type Store } from './store.ts'
 
 const READ_BYTES = 4 * 2 ** 20
+/** The chunks of a reader are so small that they become garbage while they are young. */
+const CHUNK_BYTES = 256 * 1024
 /** All notes have this size, so a read needs no list. */
 const NOTE_BYTES = 80
 
@@ -28,14 +31,21 @@ export async function openArchive(
   const keys = await loadKeys(settings)
   const ask = requestsTo(settings, ports, signal)
   const store = isBucket(target) ? await openBucket(settings, ask) : new FolderStore(resolve(target), ask)
+  /** The buffer of the last write. After a failure, a request that was given up may still use its buffer. */
+  let spare: Buffer | undefined
   return {
     target,
     list: () => store.list(),
-    read: (file) => decrypted(partsOf(store, file), keys, file.name),
-    write: (name, chunks) =>
-      keys === undefined
-        ? writeChecked(store, name, chunks)
-        : writeChecked(store, `${name}.age`, encrypted(chunks, keys)),
+    read: (file) => decrypted(collecting(chunksOf(store, file)), keys, file.name),
+    write: async (name, chunks) => {
+      const buffer = spare ?? Buffer.allocUnsafe(PART_BYTES)
+      spare = undefined
+      const file = await (keys === undefined
+        ? writeChecked(store, name, chunks, buffer)
+        : writeChecked(store, `${name}.age`, encrypted(chunks, keys), buffer))
+      spare = buffer
+      return file
+    },
     readNote: async (name) =>
       Buffer.from(await store.read(name, 0, NOTE_BYTES))
         .toString()
@@ -48,10 +58,10 @@ export async function openArchive(
 }
 
 /** Deletes a file only if it is known to be damaged. */
-async function writeChecked(store: Store, name: string, chunks: AsyncIterable<Uint8Array>): Promise<StoredFile> {
+async function writeChecked(store: Store, name: string, chunks: AsyncIterable<Uint8Array>, buffer: Buffer): Promise<StoredFile> {
   const written = createHash('sha256')
-  await store.write(name, inParts(chunks, written))
-  const file = await readBack(store, name, written.digest()).catch((error: unknown) => {
+  await store.write(name, inParts(collecting(chunks), written, buffer))
+  const file = await readBack(store, name, written.digest(), buffer).catch((error: unknown) => {
     if (!isTroupeError(error) || error.code === 'DATA_DAMAGED') throw error
     throw new TroupeError(error.code, `${name} stays in the target without a check: ${error.message}`, { cause: error })
   })
@@ -61,18 +71,17 @@ async function writeChecked(store: Store, name: string, chunks: AsyncIterable<Ui
 }
 
 /** Undefined if the file differs. Compares hashes, because a node with only a recipient cannot decrypt its files. */
-async function readBack(store: Store, name: string, hash: Buffer): Promise<StoredFile | undefined> {
+async function readBack(store: Store, name: string, hash: Buffer, buffer: Buffer): Promise<StoredFile | undefined> {
   const file = (await store.list()).find((stored) => stored.name === name)
   if (file === undefined)
     throw new TroupeError('DATA_DAMAGED', `the target has accepted ${name}, but does not list it: check its storage`)
   const read = createHash('sha256')
-  for await (const part of partsOf(store, file)) read.update(part)
+  for await (const part of collecting(partsOf(store, file, buffer))) read.update(part)
   return read.digest().equals(hash) ? file : undefined
 }
 
 /** Yields parts of {@link PART_BYTES}, and then the rest. Each is valid until the next. */
-async function* inParts(chunks: AsyncIterable<Uint8Array>, hash: Hash): AsyncGenerator<Uint8Array> {
-  const part = Buffer.allocUnsafe(PART_BYTES)
+async function* inParts(chunks: AsyncIterable<Uint8Array>, hash: Hash, part: Buffer): AsyncGenerator<Uint8Array> {
   let length = 0
   for await (const chunk of chunks) {
     hash.update(chunk)
@@ -87,10 +96,16 @@ async function* inParts(chunks: AsyncIterable<Uint8Array>, hash: Hash): AsyncGen
   if (length > 0) yield part.subarray(0, length)
 }
 
-async function* partsOf(store: Store, { name, bytes }: StoredFile): AsyncGenerator<Uint8Array> {
+async function* chunksOf(store: Store, file: StoredFile): AsyncGenerator<Uint8Array> {
+  for await (const part of partsOf(store, file, Buffer.allocUnsafe(READ_BYTES)))
+    for (let at = 0; at < part.length; at += CHUNK_BYTES) yield Buffer.from(part.subarray(at, at + CHUNK_BYTES))
+}
+
+/** Each part is valid until the next. */
+async function* partsOf(store: Store, { name, bytes }: StoredFile, buffer: Buffer): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes; at += READ_BYTES) {
     const length = Math.min(READ_BYTES, bytes - at)
-    const part = await store.read(name, at, length)
+    const part = await store.read(name, at, length, buffer)
     // A short answer must not look like a damaged backup, in whose place a new cluster takes an older one.
     if (part.length !== length)
       throw new TroupeError(

@@ -81,11 +81,11 @@ class BucketStore implements Store {
     return files
   }
 
-  read(name: string, offset: number, length: number): Promise<Uint8Array> {
+  read(name: string, offset: number, length: number, into: Buffer = Buffer.allocUnsafe(length)): Promise<Uint8Array> {
     const request = { ...this.#object(name), Range: `bytes=${offset}-${offset + length - 1}` }
     return this.#requests.ask(`read ${name} in`, async (send) => {
       const { Body, ContentRange } = await send(new this.#sdk.GetObjectCommand(request))
-      const range = Buffer.allocUnsafe(length)
+      const range = into.subarray(0, length)
       let received = 0
       for await (const chunk of Body as AsyncIterable<Buffer>) {
         chunk.copy(range, received)

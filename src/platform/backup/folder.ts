@@ -7,9 +7,11 @@ import type { StoredFile } from '../../native/client/keeper/ports.ts'
 import { whenFree } from '../disk/busy-file.ts'
 import { makePrivate } from '../disk/private-file.ts'
 import { syncDirectory } from '../disk/sync-directory.ts'
-import type { Ask, Store } from './store.ts'
+import type { Ask, Attempt, Store } from './store.ts'
 
 const PARTIAL = '.partial'
+/** A request that moves this many bytes is not silent. */
+const SLICE_BYTES = 2 ** 20
 
 export class FolderStore implements Store {
   readonly #folder: string
@@ -32,11 +34,17 @@ export class FolderStore implements Store {
     })
   }
 
-  read(name: string, offset: number, length: number): Promise<Uint8Array> {
-    return this.#ask(`read ${name} in`, () =>
+  read(name: string, offset: number, length: number, into: Buffer = Buffer.allocUnsafe(length)): Promise<Uint8Array> {
+    return this.#ask(`read ${name} in`, ({ moved }) =>
       withFile(join(this.#folder, name), 'r', async (file) => {
-        const { buffer, bytesRead } = await file.read(new Uint8Array(length), 0, length, offset)
-        return buffer.subarray(0, bytesRead)
+        let at = 0
+        while (at < length) {
+          const { bytesRead } = await file.read(into, at, Math.min(SLICE_BYTES, length - at), offset + at)
+          if (bytesRead === 0) break
+          at += bytesRead
+          moved()
+        }
+        return into.subarray(0, at)
       }),
     )
   }
@@ -46,11 +54,8 @@ export class FolderStore implements Store {
     await this.#ask('create', () => createFolder(this.#folder))
     try {
       await this.#ask('write to', () => createFile(path + PARTIAL))
-      // A sync for each part keeps the one of a whole backup from delaying a log on the same disk.
       for await (const part of parts)
-        await this.#ask('write to', () =>
-          withFile(path + PARTIAL, 'a', (file) => file.appendFile(part).then(() => file.sync())),
-        )
+        await this.#ask('write to', (attempt) => withFile(path + PARTIAL, 'a', (file) => append(file, part, attempt)))
       await this.#ask('write to', async () => {
         await whenFree(() => rename(path + PARTIAL, path))
         await syncDirectory(this.#folder)
@@ -72,11 +77,11 @@ export class FolderStore implements Store {
   }
 
   /** Runs one request at a time. Otherwise a mount that hangs would take all threads of Node's pool, which the node needs. */
-  #ask<Answer>(action: string, request: () => Promise<Answer>): Promise<Answer> {
-    return this.#timed(action, ({ signal }) => {
+  #ask<Answer>(action: string, request: (attempt: Attempt) => Promise<Answer>): Promise<Answer> {
+    return this.#timed(action, (attempt) => {
       const answer = this.#previous.then(() => {
-        signal.throwIfAborted()
-        return request()
+        attempt.signal.throwIfAborted()
+        return request(attempt)
       })
       this.#previous = answer.then(
         () => {},
@@ -104,6 +109,15 @@ async function withFile<Result>(
     return await use(file)
   } finally {
     await file.close()
+  }
+}
+
+/** One long sync would look like silence, and would delay a log on the same disk. */
+async function append(file: FileHandle, part: Uint8Array, { signal, moved }: Attempt): Promise<void> {
+  for (let at = 0; at < part.length && !signal.aborted; at += SLICE_BYTES) {
+    await file.appendFile(part.subarray(at, at + SLICE_BYTES))
+    await file.sync()
+    moved()
   }
 }
 

@@ -18,8 +18,8 @@ import type { Channel } from '../../native/format/wire/channel.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { Meters } from '../../telemetry/metric/meters.ts'
 import type { NodeAnswers } from '../../telemetry/node/facts.ts'
-import { PortChannel } from '../thread/port-channel.ts'
 import { startOwnThread, threadFile } from '../thread/thread-file.ts'
+import { CollectingChannel } from './garbage.ts'
 import type { FromBackups, ToBackups } from './message.ts'
 
 /** This file in the data directory says that the first start is over. With it, a restarted node needs no other to serve. */
@@ -80,7 +80,7 @@ export class NodeBackups implements BackupPort {
   /** Starts the thread. Rejects if a key is invalid, or if a package is missing. */
   load(): Promise<void> {
     return new Promise((resolve, reject) => {
-      const worker = startOwnThread(threadFile('backup-thread'), { workerData: this.#settings, name: 'troupe backups' })
+      const worker = startOwnThread(threadFile('backup-thread'), { workerData: this.#settings, name: 'troupe backups', resourceLimits: { maxYoungGenerationSizeMb: 3 } })
       this.#worker = worker
       let failed = reject
       worker.on('error', (error) => failed(error))
@@ -164,7 +164,7 @@ export class NodeBackups implements BackupPort {
     else if (message.type === 'state') this.#adopt(message.state)
     else if (message.type === 'madeLast') this.#waiting.shift()?.(message.failure)
     else {
-      const channel = new PortChannel(message.end)
+      const channel = new CollectingChannel(message.end)
       this.#channels.add(channel)
       this.#node?.accept(channel)
     }

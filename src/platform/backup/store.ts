@@ -23,7 +23,8 @@ export const PART_BYTES: number = 16 * 2 ** 20
 
 export interface Store {
   list(): Promise<readonly StoredFile[]>
-  read(name: string, offset: number, length: number): Promise<Uint8Array>
+  /** @param into a buffer of at least `length` bytes, of which the result is then a view */
+  read(name: string, offset: number, length: number, into?: Buffer): Promise<Uint8Array>
   /** Stores a file whole or not at all. Each part but the last has {@link PART_BYTES}. */
   write(name: string, parts: AsyncIterable<Uint8Array>): Promise<void>
   remove(name: string): Promise<void>

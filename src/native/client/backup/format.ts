@@ -101,7 +101,9 @@ export interface ReadBlock {
 
 /** Reads a backup from chunks that may be cut anywhere. Keeps one block in memory. */
 export class BackupDecoder {
-  #rest: Uint8Array = new Uint8Array(0)
+  #buffer: Uint8Array = new Uint8Array(0)
+  /** The unread bytes in `#buffer`. */
+  #rest: Uint8Array = this.#buffer
   /** The position of `#rest` in the backup. */
   #at = 0
   #checksum = 0
@@ -109,10 +111,12 @@ export class BackupDecoder {
 
   /** Yields the blocks that end in this chunk. Their bytes are views, valid until the next call. */
   *push(chunk: Uint8Array): Generator<ReadBlock> {
-    const rest = new Uint8Array(this.#rest.length + chunk.length)
-    rest.set(this.#rest)
-    rest.set(chunk, this.#rest.length)
-    this.#rest = rest
+    const length = this.#rest.length + chunk.length
+    const isTooSmall = length > this.#buffer.length
+    if (isTooSmall) this.#buffer = new Uint8Array(2 * length)
+    if (isTooSmall || this.#rest.byteOffset > 0) this.#buffer.set(this.#rest)
+    this.#buffer.set(chunk, this.#rest.length)
+    this.#rest = this.#buffer.subarray(0, length)
     if (this.#at === 0 && !this.#takeTitle()) return
     for (let found = this.#next(); found !== undefined; found = this.#next()) yield found
   }
