@@ -24,6 +24,8 @@ export interface BackupSettings {
   readonly addressing: 'path' | 'virtual' | undefined
   /** The prefix of the variables with the login, in the place of `AWS`. */
   readonly credentials: string | undefined
+  /** The memory limit of the node, which adds it when it starts. */
+  readonly memoryBytes?: number
 }
 
 const OF_BUCKETS = ['endpoint', 'region', 'addressing', 'credentials']

@@ -13,7 +13,7 @@ import { decrypted, encrypted, loadKeys } from './encryption.ts'
 import { FolderStore } from './folder.ts'
 import { collecting } from './garbage.ts'
 import { requestsTo } from './requests.ts'
-import { PART_BYTES, type Store } from './store.ts'
+import { partBytesOf, type Store } from './store.ts'
 
 const READ_BYTES = 4 * 2 ** 20
 /** The chunks of a reader are so small that they become garbage while they are young. */
@@ -38,7 +38,7 @@ export async function openArchive(
     list: () => store.list(),
     read: (file) => decrypted(collecting(chunksOf(store, file)), keys, file.name),
     write: async (name, chunks) => {
-      const buffer = spare ?? Buffer.allocUnsafe(PART_BYTES)
+      const buffer = spare ?? Buffer.allocUnsafe(partBytesOf(settings))
       spare = undefined
       const file = await (keys === undefined
         ? writeChecked(store, name, chunks, buffer)
@@ -58,7 +58,12 @@ export async function openArchive(
 }
 
 /** Deletes a file only if it is known to be damaged. */
-async function writeChecked(store: Store, name: string, chunks: AsyncIterable<Uint8Array>, buffer: Buffer): Promise<StoredFile> {
+async function writeChecked(
+  store: Store,
+  name: string,
+  chunks: AsyncIterable<Uint8Array>,
+  buffer: Buffer,
+): Promise<StoredFile> {
   const written = createHash('sha256')
   await store.write(name, inParts(collecting(chunks), written, buffer))
   const file = await readBack(store, name, written.digest(), buffer).catch((error: unknown) => {
@@ -80,16 +85,16 @@ async function readBack(store: Store, name: string, hash: Buffer, buffer: Buffer
   return read.digest().equals(hash) ? file : undefined
 }
 
-/** Yields parts of {@link PART_BYTES}, and then the rest. Each is valid until the next. */
+/** Yields `part` whenever it is full, and then the rest. Each is valid until the next. */
 async function* inParts(chunks: AsyncIterable<Uint8Array>, hash: Hash, part: Buffer): AsyncGenerator<Uint8Array> {
   let length = 0
   for await (const chunk of chunks) {
     hash.update(chunk)
     for (let at = 0; at < chunk.length; ) {
-      const piece = chunk.subarray(at, at + PART_BYTES - length)
+      const piece = chunk.subarray(at, at + part.length - length)
       part.set(piece, length)
       at += piece.length
-      length = (length + piece.length) % PART_BYTES
+      length = (length + piece.length) % part.length
       if (length === 0) yield part
     }
   }

@@ -8,7 +8,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { StoredFile } from '../../native/client/keeper/ports.ts'
 import { checkVersion } from '../system/library-versions.ts'
 import { BucketRequests, unfinished } from './bucket-requests.ts'
-import { type Ask, PART_BYTES, type Store } from './store.ts'
+import { type Ask, partBytesOf, type Store } from './store.ts'
 
 const MOST_PARTS = 10_000
 
@@ -33,7 +33,7 @@ export async function openBucket(settings: BackupSettings, ask: Ask): Promise<St
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
   })
-  return new BucketStore(sdk, new BucketRequests(client, settings, ask), target)
+  return new BucketStore(sdk, new BucketRequests(client, settings, ask), settings)
 }
 
 /** Reads the login from the variables whose names begin with `prefix`. */
@@ -56,14 +56,17 @@ class BucketStore implements Store {
   readonly #sdk: typeof Sdk
   readonly #requests: BucketRequests
   readonly #target: string
+  readonly #partBytes: number
   readonly #folder: { readonly Bucket: string; readonly Prefix: string }
   #speaksS3 = false
 
-  constructor(sdk: typeof Sdk, requests: BucketRequests, target: string) {
+  constructor(sdk: typeof Sdk, requests: BucketRequests, settings: BackupSettings) {
+    const { target } = settings
     const [bucket = '', ...path] = `${target}/`.slice('s3://'.length).split(/\/+/)
     this.#sdk = sdk
     this.#requests = requests
     this.#target = target
+    this.#partBytes = partBytesOf(settings)
     this.#folder = { Bucket: bucket, Prefix: path.join('/') }
   }
 
@@ -105,14 +108,14 @@ class BucketStore implements Store {
     try {
       for await (const part of parts) {
         const content = { ...object, Body: part, ContentMD5: createHash('md5').update(part).digest('base64') }
-        if (id === undefined && part.length < PART_BYTES) {
+        if (id === undefined && part.length < this.#partBytes) {
           await requests.ask('write to', (send) => send(new sdk.PutObjectCommand(content)))
           return
         }
         if (done.length === MOST_PARTS)
           throw new TroupeError(
             'TOO_LARGE',
-            `a backup in S3 has at most ${MOST_PARTS * PART_BYTES} bytes: use a folder`,
+            `a backup in S3 has at most ${MOST_PARTS * this.#partBytes} bytes: give each node at least 1 GB of memory, or use a folder`,
           )
         id ??= await requests.ask('write to', async (send) =>
           given((await send(new sdk.CreateMultipartUploadCommand(object))).UploadId),

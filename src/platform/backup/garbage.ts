@@ -3,35 +3,53 @@
  * is more than a small node keeps free. One thread cannot reuse the memory that another has freed.
  */
 
+import type { BackupSettings } from '../../api/runtime/backup-option.ts'
 import { lazy } from '../../base/lazy.ts'
 import { BufferReclaimer } from '../network/buffer-reclaimer.ts'
 import { garbageCollector } from '../system/garbage.ts'
-import { PortChannel } from '../thread/port-channel.ts'
+import { PortChannel, type PortEnd } from '../thread/port-channel.ts'
+
+/** A node with this much memory has room for old garbage, so no full collection needs to delay its engine. */
+const ROOMY_BYTES = 2 ** 30
 
 /** A small backup needs no collection, and so leaves the flags of V8 alone. */
 const collector = lazy(garbageCollector)
-const reclaimer = lazy(() => new BufferReclaimer((what) => collector()(what)))
+
+/** Returns a function that counts the bytes of a transfer, and collects garbage after each MiB. */
+function counter(isRoomy: boolean): (bytes: number) => void {
+  const reclaimer = new BufferReclaimer((what) => collector()(isRoomy ? 'young' : what))
+  return (bytes) => {
+    reclaimer.expectPieces()
+    reclaimer.passed(bytes)
+  }
+}
 
 /** Passes chunks on, in the thread of the backups. */
 export async function* collecting(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const count = counter(false)
   for await (const chunk of chunks) {
-    reclaimer().expectPieces()
-    reclaimer().passed(chunk.length)
+    count(chunk.length)
     yield chunk
   }
 }
 
-/** The engine's end of the channel. It starts no full collection, which would delay the node. */
+/** The engine's end of the channel to the thread of the backups. */
 export class CollectingChannel extends PortChannel {
+  readonly #count: (bytes: number) => void
+
+  constructor(end: PortEnd, { memoryBytes = ROOMY_BYTES }: BackupSettings) {
+    super(end)
+    this.#count = counter(memoryBytes >= ROOMY_BYTES)
+  }
+
   override send(frame: Uint8Array): boolean {
-    // The engine has copied these bytes about four times.
-    reclaimer().received(4 * frame.length)
+    this.#count(frame.length)
     return super.send(frame)
   }
 
   override onFrame(handler: (frame: Uint8Array) => void): void {
     super.onFrame((frame) => {
-      reclaimer().received(4 * frame.length)
+      this.#count(frame.length)
       handler(frame)
     })
   }

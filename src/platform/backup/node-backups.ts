@@ -80,7 +80,11 @@ export class NodeBackups implements BackupPort {
   /** Starts the thread. Rejects if a key is invalid, or if a package is missing. */
   load(): Promise<void> {
     return new Promise((resolve, reject) => {
-      const worker = startOwnThread(threadFile('backup-thread'), { workerData: this.#settings, name: 'troupe backups', resourceLimits: { maxYoungGenerationSizeMb: 3 } })
+      const worker = startOwnThread(threadFile('backup-thread'), {
+        workerData: this.#settings,
+        name: 'troupe backups',
+        resourceLimits: { maxYoungGenerationSizeMb: 3 },
+      })
       this.#worker = worker
       let failed = reject
       worker.on('error', (error) => failed(error))
@@ -164,7 +168,7 @@ export class NodeBackups implements BackupPort {
     else if (message.type === 'state') this.#adopt(message.state)
     else if (message.type === 'madeLast') this.#waiting.shift()?.(message.failure)
     else {
-      const channel = new CollectingChannel(message.end)
+      const channel = new CollectingChannel(message.end, this.#settings)
       this.#channels.add(channel)
       this.#node?.accept(channel)
     }

@@ -1,5 +1,6 @@
 /** The requests that a folder and a bucket both answer. */
 
+import type { BackupSettings } from '../../api/runtime/backup-option.ts'
 import type { StoredFile } from '../../native/client/keeper/ports.ts'
 
 export interface Attempt {
@@ -18,14 +19,19 @@ export type Ask = <Answer>(
   patienceAfter?: (error: unknown) => Patience,
 ) => Promise<Answer>
 
-/** Files are written in parts of this size. S3 takes 10,000 parts, so a backup there has at most 156 GiB. */
-export const PART_BYTES: number = 16 * 2 ** 20
+/**
+ * The size of the parts in which files are written. One part stays in memory, so small nodes use small ones. S3 takes
+ * 10,000 parts of at least 5 MiB.
+ */
+export function partBytesOf({ memoryBytes = Number.POSITIVE_INFINITY }: BackupSettings): number {
+  return Math.min(Math.max(Math.floor(memoryBytes / 2 ** 20 / 64), 5), 16) * 2 ** 20
+}
 
 export interface Store {
   list(): Promise<readonly StoredFile[]>
   /** @param into a buffer of at least `length` bytes, of which the result is then a view */
   read(name: string, offset: number, length: number, into?: Buffer): Promise<Uint8Array>
-  /** Stores a file whole or not at all. Each part but the last has {@link PART_BYTES}. */
+  /** Stores a file whole or not at all. Each part but the last has the size of {@link partBytesOf}. */
   write(name: string, parts: AsyncIterable<Uint8Array>): Promise<void>
   remove(name: string): Promise<void>
   sweep(isAbandoned: (name: string) => boolean): Promise<void>

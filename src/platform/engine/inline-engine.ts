@@ -44,7 +44,7 @@ import type { Engine, EngineSettings } from './engine.ts'
 import { EngineMeters } from './engine-meters.ts'
 import { EventLog } from './event-log.ts'
 import { foundersOf } from './founders.ts'
-import { MemoryGuard } from './memory-guard.ts'
+import { MemoryGuard, memoryLimit } from './memory-guard.ts'
 import { MeteredLog } from './metered-log.ts'
 import { nodeAnswers } from './node-answers.ts'
 import { workClock } from './work-clock.ts'
@@ -126,9 +126,10 @@ export async function startInlineEngine(
   }
 }
 
-async function loadBackups({ backup, dataDir }: EngineSettings, log: Log): Promise<NodeBackups | undefined> {
+async function loadBackups({ backup, dataDir, memoryMb }: EngineSettings, log: Log): Promise<NodeBackups | undefined> {
   if (backup === undefined) return undefined
-  const backups = new (await import('../backup/node-backups.ts')).NodeBackups(backup, dataDir, log)
+  const memoryBytes = memoryLimit(memoryMb && memoryMb * 2 ** 20)
+  const backups = new (await import('../backup/node-backups.ts')).NodeBackups({ ...backup, memoryBytes }, dataDir, log)
   await backups.load()
   return backups
 }

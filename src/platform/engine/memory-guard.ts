@@ -34,6 +34,11 @@ const WORTH_RETURNING = 1 / 16
 /** A larger process maps no further pages for values that expire. Linux allows it 65,530 mappings. */
 const MOST_MAPPED_BYTES: number = 2 * 1024 ** 3
 
+/** The lowest of the given limit, the limit of the container, and the machine's memory. */
+export function memoryLimit(limitBytes: number = Number.POSITIVE_INFINITY): number {
+  return Math.min(limitBytes, process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem())
+}
+
 export class MemoryGuard {
   readonly budget: MemoryBudget
   readonly #collector: typeof garbageCollector
@@ -61,9 +66,7 @@ export class MemoryGuard {
    */
   constructor(limitBytes?: number, collector: typeof garbageCollector = garbageCollector) {
     this.#collector = collector
-    const constrained = process.constrainedMemory()
-    const machine = constrained > 0 ? Math.min(constrained, totalmem()) : totalmem()
-    this.budget = new MemoryBudget(Math.min(limitBytes ?? Number.POSITIVE_INFINITY, machine))
+    this.budget = new MemoryBudget(memoryLimit(limitBytes))
     this.#lookIn(SHORTEST_PAUSE_MS)
   }
 

@@ -3,10 +3,10 @@ import dns from 'node:dns'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { Archive } from '../../../../src/native/client/keeper/ports.ts'
-import { PART_BYTES } from '../../../../src/platform/backup/store.ts'
 import { BucketScene, type Exchange, errorOf, type Kind } from './bucket-scene.ts'
 
-const LARGE = randomBytes(PART_BYTES + 1000)
+/** Two parts on a small node. */
+const LARGE = randomBytes(5 * 2 ** 20 + 1000)
 const SMALL = LARGE.subarray(0, 1000)
 
 async function* chunksOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
@@ -112,6 +112,7 @@ describe('an archive in S3', { tags: 'long' }, () => {
 
   test('lets no time limit end an upload, a completion or a download whose bytes flow', async () => {
     const scene = new BucketScene()
+    scene.memoryBytes = 2 ** 30
     const archive = await scene.open()
     const slowly = async ({ request, response, execute }: Exchange): Promise<void> => {
       const chunks: Buffer[] = []
@@ -130,7 +131,7 @@ describe('an archive in S3', { tags: 'long' }, () => {
       response.end(rest.subarray(400))
     }
     scene.fault = (kind, earlier) => ['part', 'complete', 'get'].includes(kind) && earlier === 0 && slowly
-    await archive.write('a', chunksOf(LARGE))
+    await archive.write('a', chunksOf(Buffer.alloc(17 * 2 ** 20)))
     const ranges = new Set(scene.seen.flatMap(({ request }) => request.headers.range ?? []))
     expect([scene.count('part'), scene.count('complete'), scene.count('get')]).toEqual([2, 1, ranges.size])
   })
@@ -152,7 +153,7 @@ describe('an archive in S3', { tags: 'long' }, () => {
     const scene = new BucketScene()
     const archive = await scene.open()
     scene.objects.set('shop/a', LARGE)
-    scene.fault = (_, earlier) => earlier === 2 && loseAnswer
+    scene.fault = (_, earlier) => earlier === 1 && loseAnswer
     expect((await contentOf(archive, 'a', LARGE.length)).equals(LARGE)).toBe(true)
     const ranges = scene.seen.map(({ request }) => request.headers.range)
     expect(ranges.length - new Set(ranges).size).toBe(1)

@@ -39,6 +39,7 @@ export class BucketScene {
   readonly objects: Map<string, Buffer> = new Map()
   readonly uploads: Map<string, { readonly key: string; readonly parts: Buffer[] }> = new Map()
   readonly seen: Exchange[] = []
+  memoryBytes: number = 256 * 2 ** 20
   /** Returns a function to answer a request in the place of the server. */
   fault: (kind: Kind, earlier: number) => ((exchange: Exchange) => unknown) | false = () => false
 
@@ -55,7 +56,7 @@ export class BucketScene {
     })
     const address = `s3://bucket/shop?endpoint=http://${host}:${(server.address() as AddressInfo).port}&${parameters}`
     const ports = { clock: this.time, scheduler: this.time, random: { next: () => 1 } }
-    return openArchive(parseBackup(address, 'backup'), this.stop.signal, ports)
+    return openArchive({ ...parseBackup(address, 'backup'), memoryBytes: this.memoryBytes }, this.stop.signal, ports)
   }
 
   count(kind: Kind): number {
