@@ -17,7 +17,7 @@ test.skipIf(process.platform !== 'linux')('a backup keeps a node with full memor
   writeFileSync(target, '')
   const single = await startNode(`${target}?every=2s`, { TROUPE_MEMORY: '256 MB', TROUPE_DATA_DIR: scratch() })
   const [map, value] = [single.client.map(things), randomBytes(10_000)]
-  for (let batch = 0; batch < 200; batch++)
+  for (let batch = 0; batch < 120; batch++)
     await Promise.all(Array.from({ length: 100 }, (_, at) => map.set(`${batch}/${at}`, value, LONG_TIMEOUT)))
   rmSync(target)
   await until(

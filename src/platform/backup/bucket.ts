@@ -95,9 +95,10 @@ class BucketStore implements Store {
         received += chunk.length
         if (received > length) break
       }
-      if (received !== length || Number(/\d+/.exec(ContentRange ?? '') ?? offset) !== offset)
-        throw unfinished('WrongRange')
-      return range
+      // Only the end of the object may shorten a range.
+      const [from = offset, , size = Number.POSITIVE_INFINITY] = ContentRange?.match(/\d+/g)?.map(Number) ?? []
+      if (from !== offset || received !== Math.min(length, size - offset)) throw unfinished('WrongRange')
+      return range.subarray(0, received)
     })
   }
 

@@ -6,7 +6,7 @@ import type { StoredFile } from '../../native/client/keeper/ports.ts'
 export interface Attempt {
   readonly signal: AbortSignal
   /** Notes that bytes have flowed. Only silence ends an attempt. */
-  moved(): void
+  readonly moved: () => void
 }
 
 /** For how long after its first failure a request is repeated. */

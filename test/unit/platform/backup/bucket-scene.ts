@@ -16,10 +16,10 @@ export interface Exchange {
   readonly request: IncomingMessage
   readonly response: ServerResponse
   /** Executes the request, and returns its answer without sending it. */
-  execute(body?: Buffer): Promise<Answer>
+  readonly execute: (body?: Buffer) => Promise<Answer>
 }
 
-type Answer = readonly [status: number, body: string | Buffer]
+type Answer = readonly [status: number, body: string | Uint8Array]
 
 /** Pauses pass at once. The limit of silence is longer than any pause, and passes only if the test advances the time. */
 class ImpatientTime extends VirtualTime {
