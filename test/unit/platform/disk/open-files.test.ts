@@ -72,7 +72,8 @@ test('the notes can be opened twice, and each closes its file once', () => {
 })
 
 describe.runIf(process.platform === 'win32')('on Windows', { tags: 'other-system' }, () => {
-  const backups = (): FolderStore => new FolderStore(directory, (_, request) => request({ signal: new AbortController().signal, moved: () => {} }))
+  const backups = (): FolderStore =>
+    new FolderStore(directory, (_, request) => request({ signal: new AbortController().signal, moved: () => {} }))
   test.each<[string, () => unknown, string[]]>([
     ['renaming', () => disk.rename('a', 'b'), ['b: a']],
     ['replacing', () => disk.rename('b', 'a'), ['a: b']],
