@@ -57,7 +57,7 @@ backup:
   # How long backups are kept, such as 7d, and how many at most. Without either, the latest 24 stay.
   retention: ""
   maxBackups: 0
-  # automatic: a new cluster restores the newest backup before it serves.
+  # automatic: a new cluster restores the newest backup before it serves. copy: it also writes none, as for staging.
   restore: manual
   # A Secret whose key `age.key` has a file of `age-keygen`, which encrypts the backups.
   keySecretName: ""

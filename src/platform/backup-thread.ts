@@ -7,6 +7,7 @@ import { TroupeError } from '../base/error.ts'
 import { makeLastBackup, releaseIfAlone } from '../native/client/keeper/ending.ts'
 import { FirstStart } from '../native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../native/client/keeper/keeper.ts'
+import { untilOrphaned } from '../native/client/keeper/orphan.ts'
 import { Ownership } from '../native/client/keeper/ownership.ts'
 import { type Archive, type BackupPorts, type Failure, failureOf } from '../native/client/keeper/ports.ts'
 import { nativeDriver } from '../native/client/native.ts'
@@ -40,7 +41,10 @@ interface Work {
 }
 
 /** @param archives the requests of the first end with the halt. The second serves the lease and the last backup. */
-function begin([archive, lasting]: readonly [Archive, Archive], node: string, isRestoring: boolean): Work {
+function begin(
+  [archive, lasting]: readonly [Archive, Archive],
+  { node, isRestoring, orphanMs }: Extract<ToBackups, { type: 'start' }>,
+): Work {
   const time = {
     ...real,
     clock: { now: () => real.clock.now(), wallTime: () => Math.round(real.clock.now() + offset) },
@@ -61,6 +65,8 @@ function begin([archive, lasting]: readonly [Archive, Archive], node: string, is
     if (ownership !== undefined) await new BackupKeeper(ports, settings, ownership).run()
   }
   const running = run()
+  if (orphanMs !== undefined)
+    void untilOrphaned(ports, new Ownership(time, archive), orphanMs).then((isSo) => isSo && tell({ type: 'orphaned' }))
   const last = { ...ports, archive: lasting, signal: stop.signal }
   return {
     makeLast: async () => ownership && makeLastBackup(last, settings.keep, ownership),
@@ -80,7 +86,7 @@ function serve(archives: readonly [Archive, Archive]): void {
   }
   parent.on('message', (message: ToBackups) => {
     if (message.type === 'time') offset = message.time - real.clock.now()
-    else if (message.type === 'start') work = begin(archives, message.node, message.isRestoring)
+    else if (message.type === 'start') work = begin(archives, message)
     else if (message.type === 'makeLast') lastMade = lastMade.then(makeLast)
     else halt.abort(new TroupeError('CLOSED', 'the node stops'))
     if (message.type !== 'stop') return

@@ -30,6 +30,7 @@ async function platform(hasBackup: boolean, more: Record<string, string> = {}) {
   }
   return {
     addresses,
+    launch,
     /** Starts the nodes at these places, and connects a client to them. */
     async start(...places: number[]) {
       const nodes = places.map(launch)
@@ -49,7 +50,11 @@ test('when all nodes stop under load, their last backup has each acknowledged wr
   const { nodes, client } = await start(0, 1, 2)
   const acknowledged: string[] = []
   const writing = (async () => {
-    for (let key = 0; ; key++) await client.map(ORDERS).set(`${key}`, 1, SLOW).then(() => acknowledged.push(`${key}`))
+    for (let key = 0; ; key++)
+      await client
+        .map(ORDERS)
+        .set(`${key}`, 1, SLOW)
+        .then(() => acknowledged.push(`${key}`))
   })().catch(() => {})
   await until(() => acknowledged.length >= 20)
   expect(await stop(nodes, 'SIGTERM')).toMatchObject([{ code: 0 }, { code: 0 }, { code: 0 }])
@@ -57,6 +62,22 @@ test('when all nodes stop under load, their last backup has each acknowledged wr
   await writing
   const next = await start(3, 4, 5)
   expect(await next.client.map(ORDERS).getMany(acknowledged, SLOW)).not.toContain(undefined)
+}, 300_000)
+
+test('a node that has outlived all data makes way for the restore, and then joins the new cluster', async () => {
+  const { start, launch, addresses } = await platform(true, { TROUPE_TAKE_OVER_AFTER: '10s' })
+  const { nodes, client } = await start(0, 1, 2)
+  await client.cluster.changeMoves({ action: 'pause', ...SLOW })
+  await until(async () => (await client.cluster.status()).backup?.last !== undefined)
+  const survivor = launch(3)
+  await until(async () => (await client.cluster.status()).members.length === 4)
+  await until(async () => /n3.*up, standby/.test((await troupe(['members', '--connect', addresses[3] ?? ''])).stdout))
+  await stop(nodes, 'SIGKILL')
+  const [next, ended] = await Promise.all([start(4, 5, 6), survivor.ended])
+  expect(ended).toMatchObject({ code: 74, stderr: expect.stringContaining('no node with data is left') })
+  await until(() => next.nodes.some(({ stderr }) => stderr.includes('RESTORED')))
+  launch(3)
+  await until(async () => (await next.client.cluster.status()).members.length === 4)
 }, 300_000)
 
 test('a node that stops with the only copy and has no backup says so, and fails', async () => {

@@ -120,11 +120,11 @@ describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
     expect(members()).toEqual([N4, N5, 'n6', 'n7', 'n8'])
   })
 
-  test('a rolling restart moves no data, and no node waits', async () => {
+  test('a rolling restart moves no data, and waits only for votes', async () => {
     const { scene, fleet, stop, rest, places } = await begin(roles, 5)
     const before = places()
     for (const node of [N1, N2, N3, N4, N5]) {
-      expect(await stop(node)).toBeLessThan(500)
+      expect(await stop(node)).toBeLessThan(roles === 'manual' ? 500 : 1500)
       await scene.pass(15_000)
       expect(places()).toEqual(before)
       fleet.start(node)

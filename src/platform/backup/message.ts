@@ -1,12 +1,18 @@
 /** The messages between a node and the thread of its backups. */
 
-import type { WallMillis } from '../../base/time.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
 import type { BackupState, Failure } from '../../native/client/keeper/ports.ts'
 import type { LogReport } from '../../telemetry/log/event.ts'
 import type { PortEnd } from '../thread/port-channel.ts'
 
 export type ToBackups =
-  | { readonly type: 'start'; readonly node: string; readonly isRestoring: boolean }
+  /** `orphanMs`: how long all data may be out of reach before the node gives up its cluster. Undefined for never. */
+  | {
+      readonly type: 'start'
+      readonly node: string
+      readonly isRestoring: boolean
+      readonly orphanMs: Millis | undefined
+    }
   /** The time of a majority of the clocks. */
   | { readonly type: 'time'; readonly time: WallMillis }
   | { readonly type: 'halt' }
@@ -20,4 +26,5 @@ export type FromBackups =
   | { readonly type: 'state'; readonly state: BackupState }
   /** Answers one `makeLast`, in their order. */
   | { readonly type: 'madeLast'; readonly failure: Failure | undefined }
+  | { readonly type: 'orphaned' }
   | { readonly type: 'event'; readonly report: LogReport }

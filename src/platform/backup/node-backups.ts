@@ -12,12 +12,14 @@ import { lazy } from '../../base/lazy.ts'
 import type { Millis } from '../../base/time.ts'
 import type { BackupStatus } from '../../contract/model/backup.ts'
 import { type BackupState, type Failure, failureOf } from '../../native/client/keeper/ports.ts'
+import { TAKE_OVER_MS } from '../../native/engine/cluster/member/roles.ts'
 import type { ClusterNode } from '../../native/engine/cluster/node/node.ts'
 import type { BackupPort } from '../../native/engine/cluster/node/shared/ports.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { Meters } from '../../telemetry/metric/meters.ts'
 import type { NodeAnswers } from '../../telemetry/node/facts.ts'
+import { markAbandoned } from '../disk/abandoned.ts'
 import { startOwnThread, threadFile } from '../thread/thread-file.ts'
 import { CollectingChannel } from './garbage.ts'
 import type { FromBackups, ToBackups } from './message.ts'
@@ -34,6 +36,9 @@ const UNRESTORED: Failure = {
   message: 'the cluster has not restored its backup yet, so it must not replace it: start the cluster again',
 }
 
+const ORPHANED =
+  'no node with data is left, so this node gives up its cluster. Start it again: with other new nodes, it then restores the newest backup'
+
 export class NodeBackups implements BackupPort {
   readonly #settings: BackupSettings
   readonly #log: Log
@@ -42,6 +47,7 @@ export class NodeBackups implements BackupPort {
   /** The callers of `makeLast` that wait for the thread. */
   readonly #waiting: ((failure: Failure | undefined) => void)[] = []
   #isHalted = false
+  #fail: ((error: TroupeError) => void) | undefined
   #state: BackupState = { isRestoring: false }
   #stateAt: Millis = 0
   #node: ClusterNode | undefined
@@ -102,7 +108,8 @@ export class NodeBackups implements BackupPort {
   }
 
   /** Begins the work. Call this before the node serves. */
-  start(node: ClusterNode, meters: Meters): void {
+  start(node: ClusterNode, meters: Meters, fail: (error: TroupeError) => void): void {
+    this.#fail = fail
     const hasStarted = node.isFounded && this.#dataDir !== undefined && existsSync(join(this.#dataDir, STARTED))
     this.#node = node
     this.#state = { isRestoring: this.#settings.restores && !hasStarted }
@@ -160,12 +167,14 @@ export class NodeBackups implements BackupPort {
 
   #begin(): void {
     if (this.#isHalted) this.halt()
-    this.#tell({ type: 'start', node: this.#node?.settings.node ?? '', isRestoring: this.isRestoring })
+    const { node = '', restores, takeOverAfterMs = TAKE_OVER_MS } = this.#node?.settings ?? {}
+    this.#tell({ type: 'start', node, isRestoring: this.isRestoring, orphanMs: restores ? takeOverAfterMs : undefined })
   }
 
   #received(message: Exclude<FromBackups, { readonly type: 'loaded' }>): void {
     if (message.type === 'event') this.#log.add(message.report)
     else if (message.type === 'state') this.#adopt(message.state)
+    else if (message.type === 'orphaned') void this.#abandon()
     else if (message.type === 'madeLast') this.#waiting.shift()?.(message.failure)
     else {
       const channel = new CollectingChannel(message.end, this.#settings)
@@ -173,6 +182,12 @@ export class NodeBackups implements BackupPort {
       this.#node?.accept(channel)
     }
     if (this.#node !== undefined) this.#tell({ type: 'time', time: this.#node.wallTime() })
+  }
+
+  /** Only a new start can join another cluster, and the platform restarts a process that fails. */
+  async #abandon(): Promise<void> {
+    if (this.#dataDir !== undefined) await markAbandoned(this.#dataDir).catch(() => {})
+    this.#fail?.(new TroupeError('DATA_DAMAGED', ORPHANED))
   }
 
   #adopt(state: BackupState): void {

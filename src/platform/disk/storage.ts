@@ -29,6 +29,7 @@ import type { ColdStore } from '../../native/engine/records/cold-store.ts'
 import { directoryName } from '../../native/engine/wire/member.ts'
 import { RealClock } from '../system/clock.ts'
 import { randomSeed } from '../system/random.ts'
+import { clearIfAbandoned } from './abandoned.ts'
 import { type Invitation, watchLock } from './directory-lock.ts'
 import { type DirectoryDisk, openDirectory } from './disk.ts'
 import type { Syncs } from './syncs.ts'
@@ -105,6 +106,7 @@ export async function openStorage(settings: StorageSettings): Promise<Storage> {
   const disk = openDirectory(dataDir, { ownsProcess, abandoned, invitation })
   const isSeized = abandoned !== undefined
   try {
+    clearIfAbandoned(dataDir)
     return await diskStorage(disk, { ...settings, isSeized })
   } catch (error) {
     await new Promise<void>((resolve) => disk.close(resolve))

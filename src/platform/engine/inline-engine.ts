@@ -227,7 +227,7 @@ export class InlineEngine implements Engine {
     network.onDisplaced((error) => this.#yieldPlace(error))
     network.onClient((channel) => this.#node.accept(channel))
     this.#node.start()
-    backups?.start(this.#node, meters)
+    backups?.start(this.#node, meters, (error) => this.#yieldPlace(error))
     network.start({ ...identity, start: identity.starts.at(-1) })
     this.#alive = setInterval(() => {}, 2 ** 30)
     this.#stopMeasuring = measureThread(meters, 'engine', (delayMs) => {
@@ -296,7 +296,7 @@ export class InlineEngine implements Engine {
     this.#processEvents.unref()
   }
 
-  /** Stops the node, because another process has taken its place. */
+  /** Stops the node, because another process has taken its place, or its cluster is gone. */
   #yieldPlace(error: TroupeError): void {
     this.#node.stop()
     this.#failure.abort(error)
@@ -332,6 +332,7 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     copies: settings.copies,
     takeOverAfterMs: settings.takeOverAfter,
     choosesRoles: settings.roles === 'automatic',
+    restores: settings.roles === 'automatic' && settings.backup?.restores === true && !settings.backup.isCopy,
     replacesEmptied: settings.rejoin === 'automatic',
     balance: settings.balancing === 'automatic' ? BALANCE_LIMITS : undefined,
     holdsLevel: settings.activation === 'manual',

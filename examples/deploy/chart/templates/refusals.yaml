@@ -52,7 +52,7 @@
     {{- fail "`backup.endpoint` and `backup.region` need `backup.s3`: set it, or remove them" }}
   {{- else if and .endpoint (not (regexMatch "^https?://[^@]+$" .endpoint)) }}
     {{- fail "`backup.endpoint` must be a URL without a login, such as https://s3.example.org" }}
-  {{- else if and (or .keySecretName (eq .restore "automatic")) (not (or .s3 .claimName)) }}
+  {{- else if and (or .keySecretName (ne .restore "manual")) (not (or .s3 .claimName)) }}
     {{- fail "`backup` has no target: set `backup.s3` or `backup.claimName`" }}
   {{- else if not (regexMatch $duration (toString .every)) }}
     {{- fail (printf "`backup.every` must be a duration such as 15m or 1h30m, got %v" .every) }}

@@ -58,7 +58,8 @@ export class BackupKeeper {
     for (let ownedAt = clock.now(); !signal.aborted; ) {
       const nextAt = clock.now() + RENEW_MS
       // Only a cluster that answers reads is alive. A node that has outlived the data must not keep a successor out.
-      const value = await record.read({ signal, timeout: RENEW_MS }).catch(() => undefined)
+      const read = await record.read({ signal, timeout: RENEW_MS }).catch(() => undefined)
+      const value = read === undefined || (await this.#givesWay()) ? undefined : read
       try {
         if (value !== undefined && !(await this.#ownership.renew(value.cluster, signal))) {
           const options = { signal, admit: (listing: Listing) => admit(value, listing, archive.target) }
@@ -81,9 +82,16 @@ export class BackupKeeper {
     while (!signal.aborted) {
       // A cluster that answers no reads has findings of its own.
       const isDue = await this.#look().catch(() => false)
-      if (isDue && clock.now() >= this.#restsUntil) await this.#tryToWork()
+      if (isDue && clock.now() >= this.#restsUntil && !(await this.#givesWay())) await this.#tryToWork()
       await pauseUnlessAborted(this.#ports, Math.min(IDLE_POLL_MS, this.#schedule.leftMs || DUE_POLL_MS), signal)
     }
+  }
+
+  /** Whether this cluster meets an older one of its name, which should own the target. */
+  async #givesWay(): Promise<boolean> {
+    const { driver, signal } = this.#ports
+    const status = await driver.status({ signal, timeout: RENEW_MS }).catch(() => undefined)
+    return status?.rival?.prevails === true
   }
 
   /** Reads the record, and resolves with whether a backup is due. */

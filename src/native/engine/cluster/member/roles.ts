@@ -41,7 +41,7 @@ export interface Attendance extends RoleSettings {
 }
 
 /** How long a spare waits for a member that may only restart. */
-const RESTART_MS: Millis = 30_000
+export const TAKE_OVER_MS: Millis = 30_000
 /** How long the cluster waits before it shrinks for a member that has stopped in order. */
 const SHRINK_MS: Millis = 300_000
 
@@ -64,7 +64,7 @@ export function withRoles(state: ClusterState, attendance: Attendance): MemberLi
   const voters = chooseVoters(members, state, attendance)
   if (!voters.some(({ node }) => isAble(node as NodeId))) return
   const others = hasStandbys ? members.filter((member) => !voters.includes(member)) : []
-  const standbys = chooseStandbys(others, state.list.copies, attendance)
+  const standbys = chooseStandbys(others, voters, { ...attendance, count: state.list.copies })
   const takesVotes = need === 'votes' && voters.some((member) => isFit(member, isAble))
   const roleOf = (member: ListedMember): Transition =>
     voters.includes(member) ? 'promote' : standbys.includes(member) ? 'standBy' : 'release'
@@ -100,12 +100,23 @@ function chooseVoters(members: readonly ListedMember[], state: ClusterState, att
 
 /**
  * Deploys stop the oldest members, so the newest keep copies. An older one keeps its copy until these have theirs, and a
- * missing one until it is overdue.
+ * missing one until it is overdue. Each missing voter has a substitute that is up.
  */
-function chooseStandbys(others: readonly ListedMember[], count: number, attendance: Attendance): ListedMember[] {
+function chooseStandbys(
+  others: readonly ListedMember[],
+  voters: readonly ListedMember[],
+  attendance: Attendance & { readonly count: number },
+): ListedMember[] {
+  const { count, isAble } = attendance
   const mayStay = (member: ListedMember): boolean => !isSpare(member) && !isLate(member, attendance)
-  const line = inLine(others.filter((member) => isFit(member, attendance.isAble) || mayStay(member)))
-  return [...line.slice(0, count), ...line.filter((member) => keepsCopy(member, attendance)).slice(0, count)]
+  const line = inLine(others.filter((member) => isFit(member, isAble) || mayStay(member)))
+  const lacking = voters.filter((member) => !isFit(member, isAble)).length
+  const substitutes = line.filter((member) => isFit(member, isAble)).slice(0, lacking)
+  return [
+    ...line.slice(0, count),
+    ...substitutes,
+    ...line.filter((member) => keepsCopy(member, attendance)).slice(0, count),
+  ]
 }
 
 /** Orders members by their claim to a copy: the newest come first, and the spares last. */
@@ -157,7 +168,7 @@ function isLate(member: ListedMember, attendance: Attendance): boolean {
 }
 
 function takeOverDelayOf({ stoppedIn }: ListedMember, { choosesRoles, takeOverAfterMs }: RoleSettings): Millis {
-  return takeOverAfterMs ?? (choosesRoles ? RESTART_MS : stoppedIn === undefined ? Infinity : SHRINK_MS)
+  return takeOverAfterMs ?? (choosesRoles ? TAKE_OVER_MS : stoppedIn === undefined ? Infinity : SHRINK_MS)
 }
 
 /** Returns the list without a spare that is gone, and that nothing depends on any more; undefined if there is none. */

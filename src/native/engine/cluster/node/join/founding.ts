@@ -3,7 +3,7 @@
 import { MEMBERS_LIMIT } from '../../../../../base/limit.ts'
 import type { Introduction as Whole } from '../../../wire/introduction.ts'
 import { listOf, type Member, type MemberList } from '../../../wire/member.ts'
-import { isKeeper } from '../../../wire/member-state.ts'
+import { hasSeat, isKeeper } from '../../../wire/member-state.ts'
 import { isEmptied, isListed, refusalOfCandidate, removalOf, sameMember, sameMembers } from '../../member/list.ts'
 
 /** The fields of a node's introduction (its first message to a peer) that matter for the members of a cluster. */
@@ -45,6 +45,8 @@ export interface Expectation {
   readonly replacesEmptied?: boolean | undefined
   /** Whether each former member may return, unless an operator has removed it. Default: only the last dismissed ones. */
   readonly choosesRoles?: boolean | undefined
+  /** Whether a new cluster restores the backups of one that has lost its data. */
+  readonly restores?: boolean | undefined
   /** Whether this node has met a cluster before this start. */
   readonly hasMetCluster?: boolean | undefined
   /**
@@ -72,6 +74,8 @@ export class Founding {
   readonly #self: Member
   readonly #settings: Expectation
   readonly #met = new Map<string, Introduction>()
+  /** The connected spares that may have outlived their cluster. They keep this node from founding one only while they stay. */
+  readonly #strays = new Set<string>()
   readonly #hasLostManifest: boolean
   #membership: Membership
   #hasMetCluster: boolean
@@ -161,8 +165,10 @@ export class Founding {
     return this.#admit(self)
   }
 
-  leave(node: string): void {
+  /** Returns whether this node has thereby lost the last trace of a cluster. */
+  leave(node: string): boolean {
     this.#met.delete(node)
+    return this.#strays.delete(node) && this.#strays.size === 0 && !this.#hasMetCluster && !this.#membership.founded
   }
 
   /** Says why this node has no cluster yet, and what to do. */
@@ -178,6 +184,7 @@ export class Founding {
     if (this.#hasMetCluster)
       return `it has met one, so it founds no other: ${joins}. If that cluster is gone for good, empty this node's data directory`
     if (this.#expected === 0) return `it only joins an existing one: ${joins}`
+    if (this.#strays.size > 0) return `${[...this.#strays].join(', ')} may still have one: ${joins}`
     const witness = this.#witness
     if (witness !== undefined) return `${witness.self.node} has met one, so this node founds no other: ${joins}`
     const pioneer = this.#pioneer
@@ -197,7 +204,10 @@ export class Founding {
     if (founders.length > 0) return this.#haveAllAgreed(founders) ? this.#agreeTo(founders, true) : { type: 'wait' }
     const attested = [...this.#met.values()].find((other) => other.founded)
     if (attested !== undefined) return this.#agreeTo(attested.founders, true, attested.members)
-    const isUnsure = (this.#witness ?? this.#pioneer) !== undefined || (this.#settings.unanswered?.().length ?? 0) > 0
+    const isUnsure =
+      this.#strays.size > 0 ||
+      (this.#witness ?? this.#pioneer) !== undefined ||
+      (this.#settings.unanswered?.().length ?? 0) > 0
     const chosen = this.#hasLostManifest || this.#expected === 0 || isUnsure ? undefined : this.#choose()
     return chosen === undefined ? { type: 'wait' } : this.#agreeTo(chosen, chosen.length === 1)
   }
@@ -277,11 +287,13 @@ export class Founding {
   }
 
   /** Decides about a peer whose cluster exists, while this node has none. Undefined if this node is a member. */
-  #meetCluster({ founders, members = listOf(founders) }: Introduction): Verdict | undefined {
+  #meetCluster({ self, isStalled, founders, members = listOf(founders) }: Introduction): Verdict | undefined {
     const { node } = this.#self
     const namesake = members.members.find((member) => member.node === node)
     if (namesake !== undefined && sameMember(namesake, this.#self)) return
-    this.#hasMetCluster ||= this.#settings.nodes > 0
+    const isSeated = members.members.some((member) => sameMember(member, self) && hasSeat(member))
+    if (this.#settings.restores && isStalled && !isSeated) this.#strays.add(self.node)
+    else this.#hasMetCluster ||= this.#settings.nodes > 0
     const removal = removalOf(members, node)
     if (removal !== undefined) return { type: 'stranger', reason: removal }
     if (this.#hasLostManifest) return { type: 'excluded', reason: foreignData(node) }

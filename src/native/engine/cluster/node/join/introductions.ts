@@ -73,13 +73,13 @@ export class Introductions implements NodePart {
     this.#rivals = new Rivals(ports.clock)
     this.#level = settings.level ?? LEVEL
     expectLevel('this data directory is of a cluster', manifest.facts.level, this.#level)
-    const { node, directory, address, shards, choosesRoles, join } = settings
+    const { node, directory, address, shards, choosesRoles, restores, join } = settings
     const replacesEmptied = settings.replacesEmptied || choosesRoles
     const named = join.filter((other) => other !== address).length + 1
     const nodes = settings.founders ?? named
     const unanswered = (settings.founders ?? 0) > 0 ? () => this.#unanswered() : undefined
     const hasMetCluster = this.#manifest.facts.hasMetCluster && named > 1
-    const expected = { nodes, shards, replacesEmptied, choosesRoles, hasMetCluster, unanswered }
+    const expected = { nodes, shards, replacesEmptied, choosesRoles, restores, hasMetCluster, unanswered }
     const isForgotten = hasForgotten(this.#manifest.facts)
     checkManifest(isForgotten, expected.nodes)
     const membership = isForgotten ? 'forgotten' : this.#manifest.facts.membership
@@ -145,11 +145,15 @@ export class Introductions implements NodePart {
 
   connected(node: NodeId): void {
     this.#mute.add(node)
-    this.#transport.introduce(node, { ...this.#own, isStalled: this.isStalled || undefined })
+    this.#introduce(node)
+  }
+
+  #introduce(node: NodeId): void {
+    this.#transport.introduce(node, { ...this.#own, isStalled: this.#isStalled || undefined })
   }
 
   /** Whether this node has a cluster, and reaches no leader of its meta group. */
-  get isStalled(): boolean {
+  get #isStalled(): boolean {
     const leader = this.#groups.meta?.leader
     return this.#isFounded && leader !== this.#ports.self && (leader === undefined || !this.#transport.isUp(leader))
   }
@@ -161,7 +165,8 @@ export class Introductions implements NodePart {
 
   disconnected(node: NodeId): void {
     this.#mute.delete(node)
-    this.#founding.leave(node)
+    // The addresses of the lost members may never answer.
+    if (this.#founding.leave(node)) this.#dial()
     this.#received.delete(node)
   }
 
@@ -304,7 +309,7 @@ export class Introductions implements NodePart {
   /** Updates the message with which this node introduces itself, and sends it to the connected peers, too. */
   introduceAgain(): void {
     this.#own = this.#ownNow()
-    for (const node of this.#transport.peers) this.#transport.introduce(node, this.#own)
+    for (const node of this.#transport.peers) this.#introduce(node)
   }
 
   /** The highest level that all members but a lost one are known to execute. */

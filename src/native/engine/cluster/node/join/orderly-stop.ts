@@ -106,7 +106,7 @@ export class OrderlyStop {
     const { ports, isStopped } = this.#context
     const now = ports.clock.now()
     const isAwaited = this.#hasHeirs && !this.#isDispensable(since)
-    if (isAwaited && now < backupAt) return false
+    if ((isAwaited || this.#movesVotes) && now < backupAt) return false
     if (!isStopped && this.#lastBackup.isWanted && this.#leavesData) {
       const urgency = now >= deadline ? 'late' : now >= backupAt ? 'soon' : 'none'
       const outcome = this.#lastBackup.step(urgency, this.#working.flatMap(votersOf).every(this.#isServing))
@@ -119,6 +119,17 @@ export class OrderlyStop {
     if (isAwaited && this.#isNeededBy(this.#heirs))
       ports.observe({ type: 'stop', step: 'late', missing: this.#missing })
     return true
+  }
+
+  /** Whether a node with a copy is about to take a vote of this one. The group then survives a crash right after the stop. */
+  get #movesVotes(): boolean {
+    const { readiness } = this.#parts
+    const { self, clock } = this.#context.ports
+    if (clock.now() >= (this.#asksFrom?.votes ?? 0) || !this.#isSteered) return false
+    const ready = this.#heirs.filter((node) => readiness.hasCopy(node))
+    const isMovable = (voters: readonly NodeId[]): boolean =>
+      voters.length > 2 && voters.includes(self) && ready.some((node) => !voters.includes(node))
+    return this.#working.flatMap(votersOf).some(isMovable)
   }
 
   /** Whether the members that stay lack the data of a shard, or cannot serve it without this node. */

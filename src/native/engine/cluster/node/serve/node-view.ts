@@ -7,7 +7,7 @@ import type { Acceptance, MemberStatus } from '../../../../../contract/model/sta
 import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
 import { servingGroups } from '../../../../format/sharding/shard-map.ts'
 import { ONLY_WHEN_CUT_OFF } from '../../../../format/wire/request.ts'
-import { mutedOf, votersAmong } from '../../../wire/member.ts'
+import { type Member, mutedOf, votersAmong } from '../../../wire/member.ts'
 import { isKeeper } from '../../../wire/member-state.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
@@ -70,13 +70,15 @@ export function awaitsCopy(view: NodeView): boolean {
   const isAble = (node: NodeId): boolean => memberState(view, node) === 'up' && !view.disk.isFullAt(node)
   const { members, copies } = groups.memberList
   const staying = members.filter((member) => isFit(member, isAble))
-  if (groups.level >= STANDBY_LEVEL && groups.isKeeper) return !view.readiness.hasCopy() && !groups.hasCopy
+  const hasStandbys = groups.level >= STANDBY_LEVEL
+  if (hasStandbys && groups.isKeeper && !view.readiness.hasCopy() && !groups.hasCopy) return true
   if (settings.generation > 1) return false
-  if (groups.level >= STANDBY_LEVEL) {
-    // Newer nodes have taken this one's place as a stand-by, so it waits for their copies.
+  if (hasStandbys) {
+    // A new node waits for all copies. If it is a spare, newer nodes must have taken its place as a stand-by.
     const { joinedIn: own = 0 } = members.find(({ node }) => node === settings.node) ?? {}
-    const newer = staying.filter((member) => isKeeper(member) && (member.joinedIn ?? 0) >= own)
-    return newer.length === 0 || newer.some(({ node }) => !view.readiness.hasCopy(node as NodeId))
+    const keepers = staying.filter(isKeeper)
+    const isCopying = ({ node }: Member): boolean => node !== settings.node && !view.readiness.hasCopy(node as NodeId)
+    return keepers.some(isCopying) || keepers.every(({ joinedIn = 0 }) => joinedIn < own)
   }
   // Until an upgrade from 0.4.0 is over, the cluster has no stand-bys, and can only keep a second copy.
   const isScarce = (id: GroupId): boolean =>

@@ -46,6 +46,8 @@ export interface NodeSettings extends RoleSettings {
   readonly busyMs?: Millis | undefined
   /** Whether a member that returns with an empty directory is replaced without an operator. Default: false. */
   readonly replacesEmptied?: boolean | undefined
+  /** Whether a new cluster restores the backups of one that has lost its data, also if spares are left. Default: false. */
+  readonly restores?: boolean | undefined
   /** Whether the level rises after an upgrade only when an operator asks for it. Default: false. */
   readonly holdsLevel?: boolean | undefined
   /** When the cluster splits and merges range shards by itself. Default: never. */

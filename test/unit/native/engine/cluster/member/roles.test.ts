@@ -131,6 +131,11 @@ test('a spare copies nothing for a stand-by that may only restart', () => {
   expect(roles({ ...cluster, g: { ...standby(1), away: 30 } }, 'abcef')).toBe('abc def')
 })
 
+test('a spare copies the data at once if a voter and all stand-bys are missing', () => {
+  const away = (joinedIn: number) => ({ ...standby(joinedIn), away: 1 })
+  expect(roles({ a: UP, b: UP, c: { away: 1 }, d: SPARE, e: away(1), f: away(2), g: away(3) }, 'ab')).toBe('abc defg')
+})
+
 test('a spare that is gone stays a member while it has a shard, a vote or registers', () => {
   const cluster = { a: UP, b: UP, c: UP, d: { ...SPARE, away: 60 } }
   const gone = ['d'] as NodeId[]
