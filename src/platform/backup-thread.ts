@@ -4,7 +4,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import type { BackupSettings } from '../api/runtime/backup-option.ts'
 import { required } from '../base/assert.ts'
 import { TroupeError } from '../base/error.ts'
-import { makeLastBackup, releaseIfAlone } from '../native/client/keeper/ending.ts'
+import { backUpAtOnce, makeLastBackup, releaseIfAlone } from '../native/client/keeper/ending.ts'
 import { FirstStart } from '../native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../native/client/keeper/keeper.ts'
 import { untilOrphaned } from '../native/client/keeper/orphan.ts'
@@ -35,6 +35,7 @@ async function connect(): Promise<PortChannel> {
 
 /** The work of this thread for its node. */
 interface Work {
+  makeEarly(): Promise<Failure | undefined>
   makeLast(): Promise<Failure | undefined>
   /** Resolves when the halted work has given up its lock. */
   end(): Promise<void>
@@ -69,6 +70,7 @@ function begin(
     void untilOrphaned(ports, new Ownership(time, archive), orphanMs).then((isSo) => isSo && tell({ type: 'orphaned' }))
   const last = { ...ports, archive: lasting, signal: stop.signal }
   return {
+    makeEarly: async () => ownership && backUpAtOnce(last, settings.keep, ownership, 'scheduled'),
     makeLast: async () => ownership && makeLastBackup(last, settings.keep, ownership),
     end: async () => {
       await Promise.allSettled([running, ownership && releaseIfAlone(ports, ownership)])
@@ -80,14 +82,14 @@ function begin(
 function serve(archives: readonly [Archive, Archive]): void {
   let work: Work | undefined
   let lastMade = Promise.resolve()
-  const makeLast = async (): Promise<void> => {
+  const make = async (kind: 'makeEarly' | 'makeLast'): Promise<void> => {
     const unbegun = failureOf(new TroupeError('CLOSED', 'the thread of the backups has not begun its work'))
-    tell({ type: 'madeLast', failure: work === undefined ? unbegun : await work.makeLast() })
+    tell({ type: 'madeLast', failure: work === undefined ? unbegun : await work[kind]() })
   }
   parent.on('message', (message: ToBackups) => {
     if (message.type === 'time') offset = message.time - real.clock.now()
     else if (message.type === 'start') work = begin(archives, message)
-    else if (message.type === 'makeLast') lastMade = lastMade.then(makeLast)
+    else if (message.type === 'makeEarly' || message.type === 'makeLast') lastMade = lastMade.then(() => make(message.type))
     else halt.abort(new TroupeError('CLOSED', 'the node stops'))
     if (message.type !== 'stop') return
     stop.abort(halt.signal.reason)

@@ -1,6 +1,6 @@
 /** Nodes on a platform that discards their disks. `test/simulation/scaling.test.ts` has the rules for their roles. */
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -20,16 +20,24 @@ async function platform(hasBackup: boolean, more: Record<string, string> = {}) {
     await Promise.all([...clients.map((client) => client.close()), ...started.map((node) => node.end())])
     rmSync(directory, { recursive: true })
   })
-  const backup = hasBackup && { TROUPE_BACKUP: `${join(directory, 'target')}?every=1h&restore=automatic` }
+  const target = join(directory, 'target')
+  const backup = hasBackup && { TROUPE_BACKUP: `${target}?every=1h&restore=automatic` }
   const settings = { TROUPE_ROLES: 'automatic', TROUPE_JOIN: addresses.join(), TROUPE_SHARDS: '2', ...backup, ...more }
+  const settingsOf = (at: number) => ({
+    ...settings,
+    TROUPE_NODE: `n${at}`,
+    TROUPE_LISTEN: addresses[at] ?? '',
+    TROUPE_DATA_DIR: join(directory, `${at}`),
+  })
   const launch = (at: number): OsProcess => {
-    const own = { TROUPE_NODE: `n${at}`, TROUPE_LISTEN: addresses[at] ?? '', TROUPE_DATA_DIR: join(directory, `${at}`) }
-    const node = new OsProcess(process.execPath, [main, 'start', '--stop-timeout', '2m'], { ...settings, ...own })
+    const node = new OsProcess(process.execPath, [main, 'start', '--stop-timeout', '2m'], settingsOf(at))
     started.push(node)
     return node
   }
   return {
     addresses,
+    target,
+    settingsOf,
     launch,
     /** Starts the nodes at these places, and connects a client to them. */
     async start(...places: number[]) {
@@ -62,6 +70,25 @@ test('when all nodes stop under load, their last backup has each acknowledged wr
   await writing
   const next = await start(3, 4, 5)
   expect(await next.client.map(ORDERS).getMany(acknowledged, SLOW)).not.toContain(undefined)
+}, 300_000)
+
+test('a node whose handler outlasts the stop makes a backup before it is killed', async () => {
+  const { start, settingsOf, target } = await platform(true, { TROUPE_FOUNDERS: '1' })
+  const program = `
+    const { open, handleSignals, defineMap, defineQueue } = await import('./bundle/index.js')
+    const troupe = await open({ waitForCluster: '2m' })
+    handleSignals(troupe, { timeout: '10m' })
+    while ((await troupe.cluster.status()).backup.last === undefined) await new Promise((done) => setTimeout(done, 50))
+    await troupe.map(defineMap('orders')).set('a', 1)
+    await troupe.queue(defineQueue('jobs')).send(1)
+    troupe.queue(defineQueue('jobs')).work(() => new Promise(() => console.log('working')))`
+  const node = new OsProcess(process.execPath, ['--input-type=module', '--eval', program], settingsOf(0))
+  onTestFinished(async () => void (await node.end()))
+  await node.says('working')
+  node.kill('SIGTERM')
+  await until(() => readdirSync(target).filter((name) => name.endsWith('.backup')).length === 2)
+  await node.end()
+  expect(await (await start(1)).client.map(ORDERS).get('a', SLOW)).toMatchObject({ value: 1 })
 }, 300_000)
 
 test('a node that has outlived all data makes way for the restore, and then joins the new cluster', async () => {

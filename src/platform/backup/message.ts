@@ -16,7 +16,7 @@ export type ToBackups =
   /** The time of a majority of the clocks. */
   | { readonly type: 'time'; readonly time: WallMillis }
   | { readonly type: 'halt' }
-  | { readonly type: 'makeLast' }
+  | { readonly type: 'makeLast' | 'makeEarly' }
   | { readonly type: 'stop' }
 
 export type FromBackups =
@@ -24,7 +24,7 @@ export type FromBackups =
   | { readonly type: 'loaded'; readonly failure?: Failure }
   | { readonly type: 'connect'; readonly end: PortEnd }
   | { readonly type: 'state'; readonly state: BackupState }
-  /** Answers one `makeLast`, in their order. */
+  /** Answers one `makeLast` or `makeEarly`, in their order. */
   | { readonly type: 'madeLast'; readonly failure: Failure | undefined }
   | { readonly type: 'orphaned' }
   | { readonly type: 'event'; readonly report: LogReport }

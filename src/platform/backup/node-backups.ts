@@ -124,12 +124,20 @@ export class NodeBackups implements BackupPort {
 
   makeLast(done: (failure: Failure | undefined) => void): void {
     this.halt()
+    this.#make('makeLast', done)
+  }
+
+  makeEarly(done: () => void): void {
+    this.#make('makeEarly', done)
+  }
+
+  #make(type: 'makeEarly' | 'makeLast', done: (failure: Failure | undefined) => void): void {
     if (this.#settings.isCopy) done(undefined)
     else if (this.isRestoring) done(UNRESTORED)
     else if (this.#worker === undefined || this.#stopped !== undefined) done(NO_THREAD)
     else {
       this.#waiting.push(done)
-      this.#tell({ type: 'makeLast' })
+      this.#tell({ type })
     }
   }
 

@@ -95,6 +95,13 @@ async function openShop(stage: Stage, megabytes: number, more: Record<string, st
   return { platform, customers: new Customers(platform, new SeededRandom(1)) }
 }
 
+function measureStops(stage: Stage, { stops }: Platform): void {
+  const times = stops.map(({ tookMs }) => tookMs).sort((one, other) => one - other)
+  stage.measure('stops', stops.length)
+  stage.measure('medianStopMs', times[Math.floor(times.length / 2)] ?? 0)
+  stage.measure('killedStops', stops.filter(({ isKilled }) => isKilled).length)
+}
+
 async function auditAll(platform: Platform, { purchases }: Customers, megabytes: number): Promise<void> {
   expect(purchases.length).toBeGreaterThan(0)
   await withClient(platform, async (client) => {
@@ -122,7 +129,7 @@ test(
         stage.measure(`${name}FailedRequests`, customers.failures.length - failed)
       }
     })
-    stage.measure('longestStopMs', platform.longestStopMs)
+    measureStops(stage, platform)
     stage.measure('orders', customers.purchases.length)
     await auditAll(platform, customers, MEGABYTES)
   }),
@@ -139,7 +146,7 @@ test(
     const { platform, customers } = await openShop(stage, STOPPED_MEGABYTES, backup)
     await customers.during(CUSTOMERS, () => sleep(10_000))
     await discard(platform, platform.replicas)
-    stage.measure('stopOfAllMs', platform.longestStopMs)
+    measureStops(stage, platform)
     await platform.growTo(3)
     await auditAll(platform, customers, STOPPED_MEGABYTES)
   }),

@@ -50,7 +50,7 @@ export class Platform {
   /** All replicas that have ever started. */
   readonly history: Replica[] = []
   readonly journal: Journal = new Journal()
-  longestStopMs = 0
+  readonly stops: { readonly tookMs: number; readonly isKilled: boolean }[] = []
   readonly #environment: Readonly<Record<string, string>>
   readonly #rules: Rules
   readonly #faults: Faults
@@ -109,9 +109,11 @@ export class Platform {
     const killer = killsAfterMs === undefined ? undefined : setTimeout(() => replica.process.kill('SIGKILL'), killsAfterMs)
     const begun = performance.now()
     const { code, stderr } = await replica.process.end(signal).finally(() => clearTimeout(killer))
-    this.longestStopMs = Math.max(this.longestStopMs, performance.now() - begun)
+    if (signal === 'SIGTERM') this.stops.push({ tookMs: performance.now() - begun, isKilled: code === null })
     this.#vacant.push(replica.address)
-    if (signal === 'SIGTERM' && code !== 0) throw new Error(`a replica has ended with the code ${code}: ${stderr}`)
+    // A step of the shop takes four seconds, so a platform may kill a replica in it.
+    const mayBeKilled = code === null && killsAfterMs !== undefined
+    if (signal === 'SIGTERM' && code !== 0 && !mayBeKilled) throw new Error(`a replica has ended with the code ${code}: ${stderr}`)
   }
 
   /** Stops a replica, and deletes its disk. */

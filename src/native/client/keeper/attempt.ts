@@ -41,12 +41,12 @@ export class BackupAttempt {
   }
 
   /** Like `run`, but it waits for no owner, and tidies less. Resolves with the conflict that would prevent a restore. */
-  async runLast(keep: number): Promise<Failure | undefined> {
+  async runAtOnce(keep: number, kind: BackupRecord['kind']): Promise<Failure | undefined> {
     const listing = await this.#claim((owner) => {
       throw new OtherOwner(this.#ports.archive.target, owner)
     })
     if (this.#record.value.ancestor !== undefined) await this.#inherit(listing)
-    await this.#reserve(listing, 'last')
+    await this.#reserve(listing, kind)
     const stored = await this.#store(listing, keep)
     // The backup is safe, whether or not the record learns of it.
     await this.#conclude(stored).catch(() => {})

@@ -4,31 +4,38 @@ import { isTroupeError } from '../../../base/error.ts'
 import { BackupAttempt } from './attempt.ts'
 import type { Ownership } from './ownership.ts'
 import { type BackupPorts, type Failure, failureOf } from './ports.ts'
-import { SharedRecord } from './record.ts'
+import { type BackupRecord, SharedRecord } from './record.ts'
 
-/** Makes a backup at once, and releases the target. It takes no lock, whose holder may be dead. Resolves with its failure. */
+/** Makes a backup at once. It takes no lock, whose holder may be dead. Resolves with its failure. */
+export async function backUpAtOnce(
+  ports: BackupPorts,
+  keep: number,
+  ownership: Ownership,
+  kind: BackupRecord['kind'],
+): Promise<Failure | undefined> {
+  const record = new SharedRecord(ports.driver)
+  for (;;) {
+    try {
+      await record.read({ signal: ports.signal })
+      return await new BackupAttempt(ports, record, ownership).runAtOnce(keep, kind)
+    } catch (error) {
+      // Another node has changed the record, such as one that gives up its own attempt.
+      if (!isTroupeError(error, 'CONFLICT')) return failureOf(error)
+    }
+  }
+}
+
+/** Makes the backup of a cluster that takes no more writes, and releases the target. Resolves with its failure. */
 export async function makeLastBackup(
   ports: BackupPorts,
   keep: number,
   ownership: Ownership,
 ): Promise<Failure | undefined> {
   const { driver, signal } = ports
-  const record = new SharedRecord(driver)
-  const attempt = async (): Promise<Failure | undefined> => {
-    for (;;) {
-      await record.read({ signal })
-      try {
-        return await new BackupAttempt(ports, record, ownership).runLast(keep)
-      } catch (error) {
-        // Another node has changed the record, such as one that gives up its own attempt.
-        if (!isTroupeError(error, 'CONFLICT')) throw error
-      }
-    }
-  }
   try {
     const cluster = await driver.backups.identity({ signal })
     const endRenewals = ownership.keep(cluster)
-    const failure = await attempt().catch(failureOf)
+    const failure = await backUpAtOnce(ports, keep, ownership, 'last')
     endRenewals()
     // Without the release, a successor only waits longer.
     await ownership.release(cluster).catch(() => {})

@@ -88,6 +88,11 @@ export function standbysOf({ members }: MemberList): readonly NodeId[] {
   return namesOf(members.filter(({ state }) => state === 'standby'))
 }
 
+/** The members that have announced their stop, and have not started again. */
+export function stoppingOf({ members }: MemberList): readonly NodeId[] {
+  return namesOf(members.filter(({ stoppedIn }) => stoppedIn !== undefined))
+}
+
 function namesOf(members: readonly Member[]): readonly NodeId[] {
   return members.map(({ node }) => node as NodeId)
 }

@@ -9,7 +9,7 @@ import type { ShardMap } from '../../../format/sharding/shard-map.ts'
 import { chooseVoters } from '../../../format/sharding/zones.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { Configuration } from '../../protocol/raft/message.ts'
-import { hasZones, type MemberList, mutedOf, standbysOf, votersAmong, zonesOf } from '../../wire/member.ts'
+import { hasZones, type MemberList, mutedOf, standbysOf, stoppingOf, votersAmong, zonesOf } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedReplicas, proposeReplicas } from '../group/meta.ts'
@@ -108,7 +108,7 @@ export class GroupChanges {
     const waiting = added.filter((node) => !mayCopy || (isThrottled(node) && receivers.has(node)))
     if (mayCopy) for (const node of added.filter(isThrottled)) receivers.add(node)
     const hasCaughtUp = (node: NodeId): boolean => this.#mayGetVote(id, node) && this.#lagOf(group, node) <= LAG_BYTES
-    const peers = { hasCaughtUp, isAlive, waiting, muted: mutedOf(list), zones: zonesOf(list) }
+    const peers = { hasCaughtUp, isAlive, waiting, muted: mutedOf(list), stopping: stoppingOf(list), zones: zonesOf(list) }
     const change = nextChange(core.configuration, wanted, peers)
     if (change !== undefined) group.submit({ type: 'change-members', ...change })
     const isCopying = waiting.length > 0 || this.#receiversOf(group).some(isAlive)
@@ -122,7 +122,7 @@ export class GroupChanges {
   /** A node that stops gets no further vote. While moves are paused, a node only gets back a vote that it had. */
   #mayGetVote(id: GroupId, name: NodeId): boolean {
     const { groups } = this.#ports
-    if (groups.memberList.members.some(({ node, stoppedIn }) => node === name && stoppedIn !== undefined)) return false
+    if (stoppingOf(groups.memberList).includes(name)) return false
     return id === META_GROUP || !groups.pace.rules.isPaused || groups.holders(id).includes(name)
   }
 

@@ -40,6 +40,7 @@ export interface MembersPorts
   readonly readiness: BridgePorts['readiness'] & {
     keepsData(node: NodeId): boolean
     hasCopy(peer?: NodeId): boolean
+    has(step: 'announced', peer: NodeId): boolean
     standsAside(peer?: NodeId): boolean
     isCrowdedOut(peer: NodeId): boolean
   }
@@ -271,8 +272,12 @@ export class Members {
   /** Notes that a member stops, and then lets others take over what it asks for. */
   #letStop({ node, generation, need }: StopRequest, { meta, shardMap }: Leading): MemberProgress {
     const state = this.#stateOf(meta, shardMap)
+    const { readiness, transport } = this.#ports
+    // One change notes all nodes that stop together, so that no vote moves to one of them.
+    const stopOf = (name: string): number | undefined =>
+      name === node ? generation : readiness.has('announced', name as NodeId) ? transport.generations.get(name) : undefined
     const next =
-      withMembers(state.list, (member) => (member.node === node ? { stoppedIn: generation } : {})) ??
+      withMembers(state.list, (member) => ({ stoppedIn: stopOf(member.node) ?? member.stoppedIn })) ??
       withRoles(state, { ...this.#attendance, need })
     if (next !== undefined && this.#ports.groups.level >= STRICT_LEVEL) proposeMembers(meta, next)
     return { isDone: next === undefined, replicas: 0 }

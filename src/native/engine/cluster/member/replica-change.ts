@@ -22,6 +22,8 @@ export interface Peers {
   readonly waiting?: readonly NodeId[]
   /** The nodes that lose their votes without waiting for successors. Default: none. */
   readonly muted?: readonly NodeId[]
+  /** The nodes that have announced their stop. If their successors are ready, all votes move at once. Default: none. */
+  readonly stopping?: readonly NodeId[]
   /** Default: none. */
   readonly zones?: Zones
 }
@@ -30,7 +32,7 @@ export interface Peers {
 export function nextChange(
   present: Configuration,
   wanted: WantedMembers,
-  { hasCaughtUp, isAlive, waiting = [], muted = [], zones = new Map<string, string>() }: Peers,
+  { hasCaughtUp, isAlive, waiting = [], muted = [], stopping = [], zones = new Map<string, string>() }: Peers,
 ): WantedMembers | undefined {
   if (present.outgoing.length > 0) return
   const voters = present.incoming
@@ -43,7 +45,9 @@ export function nextChange(
   }
   const others = voters.filter((node) => !muted.includes(node))
   const isShrinking = others.length < voters.length && 2 * others.filter(isAlive).length > others.length
-  const candidates = isShrinking ? others : nextVoters(voters, wanted.voters, votes, zones)
+  const isSwap = leaving.length > 0 && leaving.length === missing.length && votes.ready.length === missing.length
+  const isUrgent = isSwap && leaving.every((node) => stopping.includes(node))
+  const candidates = isUrgent ? wanted.voters : isShrinking ? others : nextVoters(voters, wanted.voters, votes, zones)
   // Give the new members their votes only if a majority of them answers: otherwise the group would stop.
   const next = 2 * candidates.filter(isAlive).length > candidates.length ? candidates : voters
   const learners = [...missing, ...wanted.learners].filter((node) => !next.includes(node) && !waiting.includes(node))

@@ -25,7 +25,7 @@ const BEHIND = 64
 const HAS_COPY = 256
 
 /** The steps of a stop, each with its bit. `join/orderly-stop.ts` and `join/last-backup.ts` take them. */
-const STEPS = { announced: 512, drained: 128, seals: 1024, holds: 2048, saved: 4096 } as const
+const STEPS = { announced: 512, drained: 128, seals: 1024, holds: 2048, saved: 4096, savesEarly: 8192 } as const
 const ALL_STEPS = Object.values(STEPS).reduce((all, bit) => all | bit, 0)
 export type StopStep = keyof typeof STEPS
 

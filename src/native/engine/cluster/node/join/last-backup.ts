@@ -30,6 +30,7 @@ export class LastBackup {
   readonly #parts: LastBackupParts
   /** Undefined until this node begins the backup. */
   #own: Outcome | undefined
+  #hasSavedEarly = false
 
   constructor(context: NodeContext, parts: LastBackupParts) {
     this.#context = context
@@ -42,6 +43,22 @@ export class LastBackup {
     const { backups } = ports
     if (backups === undefined) return settings.choosesRoles === true
     return backups.status.backsUpAtStop === true && !backups.isRestoring
+  }
+
+  /**
+   * Backs up the writes so far, because the platform may kill before a long handler or copy has ended. Of the nodes that
+   * stop and have the data, the first name does it.
+   */
+  saveEarly(): void {
+    const { readiness } = this.#parts
+    const { backups, self } = this.#context.ports
+    const isFirst = readiness.peersThat('announced').every((peer) => peer > self || !readiness.hasCopy(peer))
+    if (this.#hasSavedEarly || backups === undefined || readiness.has('holds')) return
+    this.#hasSavedEarly = readiness.peersThat('savesEarly').length > 0
+    if (this.#hasSavedEarly || !isFirst) return
+    this.#hasSavedEarly = true
+    readiness.take('savesEarly')
+    backups.makeEarly(() => readiness.take('savesEarly', false))
   }
 
   /** Takes the next step. Call this again while it is waiting. */
@@ -67,7 +84,8 @@ export class LastBackup {
   #seal(urgency: Urgency): boolean {
     const { readiness } = this.#parts
     if (readiness.has('seals')) return true
-    const isBusy = readiness.peersThat('announced').some((peer) => !readiness.has('drained', peer))
+    const isSaving = readiness.has('savesEarly') || readiness.peersThat('savesEarly').length > 0
+    const isBusy = isSaving || readiness.peersThat('announced').some((peer) => !readiness.has('drained', peer))
     if (readiness.peersThat('seals').length > 0 || (isBusy && urgency === 'none')) return false
     readiness.take('seals')
     readiness.take('holds')

@@ -107,7 +107,7 @@ export class OrderlyStop {
     const now = ports.clock.now()
     const isAwaited = this.#hasHeirs && !this.#isDispensable(since)
     if ((isAwaited || this.#movesVotes) && now < backupAt) return false
-    if (!isStopped && this.#lastBackup.isWanted && this.#leavesData) {
+    if (!isStopped && this.#lastBackup.isWanted && (this.#hasOnlyCopy || this.#isNeededBy(this.#heirs))) {
       const urgency = now >= deadline ? 'late' : now >= backupAt ? 'soon' : 'none'
       const outcome = this.#lastBackup.step(urgency, this.#working.flatMap(votersOf).every(this.#isServing))
       if (outcome === 'waiting') return false
@@ -132,15 +132,15 @@ export class OrderlyStop {
     return this.#working.flatMap(votersOf).some(isMovable)
   }
 
-  /** Whether the members that stay lack the data of a shard, or cannot serve it without this node. */
-  get #leavesData(): boolean {
+  /** Whether the members that stay lack the data of a shard that this node has. */
+  get #hasOnlyCopy(): boolean {
     const { groups } = this.#parts
     const heirs = this.#heirs
     const isOnlyCopy = ({ id, core }: Group): boolean =>
       id !== META_GROUP &&
       !core.isNew &&
       ![...groups.holders(id), ...core.configuration.incoming].some((node) => heirs.includes(node))
-    return this.#isNeededBy(heirs) || this.#working.some(isOnlyCopy)
+    return this.#working.some(isOnlyCopy)
   }
 
   #ask(): void {
@@ -149,6 +149,8 @@ export class OrderlyStop {
     if (this.#isReleased) return
     ports.scheduler.at(ports.clock.now() + ASK_MS, () => ports.guard(() => this.#ask()))
     leaders.handOver(ports.clock.now())
+    const isLate = ports.clock.now() >= (this.#asksFrom?.copies ?? Infinity)
+    if (isLate && this.#lastBackup.isWanted && this.#hasOnlyCopy) this.#lastBackup.saveEarly()
     if (!this.#isSteered) return
     const need = this.#need
     if (need === undefined && this.#isAnnounced) return

@@ -63,6 +63,8 @@ export interface BackupPort {
   owns(channel: Channel): boolean
   /** Gives up the scheduled backups, a running attempt or restore, the lock and the renewals of this node, for good. */
   halt(): void
+  /** Makes a backup at once, while writes go on. */
+  makeEarly(done: () => void): void
   /**
    * Halts, makes a backup that begins after this call, and releases the target. This client must still be able to read
    * and to write. `done` gets no failure if a new cluster can restore that backup.
