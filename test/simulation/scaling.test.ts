@@ -203,6 +203,20 @@ test('after the loss of all voters, doctor names the copy of the stand-by', asyn
   expect(doctor(cluster.status(N4))[0]).toMatch(/Start n1, n2, n3 .* `troupe recover`: the copies on n4 /)
 })
 
+test('a spare that takes the place of stopped nodes is not ready until it has its copy', async () => {
+  const { scene, start, stop, rest, slowCopies } = await begin('automatic', 4)
+  for (const _ of [5, 6, 7]) await start()
+  await rest()
+  await slowCopies()
+  const { troupe } = scene.application([N4])
+  const isReady = async () => (await scene.settled(troupe.health())).isReady
+  expect(await isReady()).toBe(true)
+  await stop(N1, N2, N3, N5)
+  expect(await isReady()).toBe(false)
+  await rest(300_000)
+  expect(await isReady()).toBe(true)
+})
+
 test('a stand-by takes the vote of a crashed node at once, so another node may crash seconds later', async () => {
   const { scene, fleet, problems } = await begin('automatic', 5)
   for (const node of [N1, N2, N3]) {

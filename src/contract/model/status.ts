@@ -39,8 +39,10 @@ export interface ClusterStatus {
    * without nodes, and from nodes of earlier versions.
    */
   readonly accepts?: Acceptance
-  /** Whether the answering node still copies or loads the data that makes it ready. Undefined means no. */
+  /** Whether data is still being copied or loaded, so that the answering node cannot become ready. Undefined means no. */
   readonly awaitsCopy?: boolean
+  /** Whether the answering node is getting its own copy of all data, and is not ready meanwhile. Undefined means no. */
+  readonly isCopying?: boolean
   /**
    * Set while the answering node meets a `node` of another cluster with the same name. If `prevails`, that cluster is
    * older and serves, so this one is not ready.

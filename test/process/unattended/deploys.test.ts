@@ -125,6 +125,7 @@ test(
         const [begun, failed] = [performance.now(), customers.failures.length]
         platform.journal.announce(name)
         await happen(platform)
+        await platform.untilReady()
         stage.measure(`${name}Ms`, performance.now() - begun)
         stage.measure(`${name}FailedRequests`, customers.failures.length - failed)
       }

@@ -58,7 +58,12 @@ export class Platform {
   /** The address that has been vacant longest comes first. */
   readonly #vacant: string[]
 
-  private constructor(stage: Stage, addresses: readonly string[], environment: Readonly<Record<string, string>>, rules: Rules) {
+  private constructor(
+    stage: Stage,
+    addresses: readonly string[],
+    environment: Readonly<Record<string, string>>,
+    rules: Rules,
+  ) {
     this.#rules = rules
     this.addresses = addresses
     this.#vacant = [...addresses]
@@ -96,6 +101,12 @@ export class Platform {
     return replica
   }
 
+  /** Waits until each replica has just answered that it is ready. */
+  async untilReady(): Promise<void> {
+    const isReady = async ({ port }: Replica) => (await fetch(`http://127.0.0.1:${port}/ready`)).ok
+    await until(async () => (await Promise.all(this.replicas.map(isReady))).every(Boolean), READY_MS)
+  }
+
   /** Starts new replicas at once, until there are so many. */
   async growTo(count: number): Promise<void> {
     await Promise.all(Array.from({ length: count - this.replicas.length }, () => this.start()))
@@ -106,14 +117,16 @@ export class Platform {
     this.replicas = this.replicas.filter((other) => other !== replica)
     this.journal.note(`${replica.address} gets ${signal}`)
     const { killsAfterMs } = this.#rules
-    const killer = killsAfterMs === undefined ? undefined : setTimeout(() => replica.process.kill('SIGKILL'), killsAfterMs)
+    const killer =
+      killsAfterMs === undefined ? undefined : setTimeout(() => replica.process.kill('SIGKILL'), killsAfterMs)
     const begun = performance.now()
     const { code, stderr } = await replica.process.end(signal).finally(() => clearTimeout(killer))
     if (signal === 'SIGTERM') this.stops.push({ tookMs: performance.now() - begun, isKilled: code === null })
     this.#vacant.push(replica.address)
     // A step of the shop takes four seconds, so a platform may kill a replica in it.
     const mayBeKilled = code === null && killsAfterMs !== undefined
-    if (signal === 'SIGTERM' && code !== 0 && !mayBeKilled) throw new Error(`a replica has ended with the code ${code}: ${stderr}`)
+    if (signal === 'SIGTERM' && code !== 0 && !mayBeKilled)
+      throw new Error(`a replica has ended with the code ${code}: ${stderr}`)
   }
 
   /** Stops a replica, and deletes its disk. */
@@ -163,7 +176,8 @@ export class Platform {
 
   #newDisk(): string {
     const disk = mkdtempSync(join(tmpdir(), 'troupe-shop-'))
-    if (this.#rules.mountsDisks !== false) execFileSync('mount', ['-t', 'tmpfs', '-o', `${DISK_SIZE},mode=700`, 'tmpfs', disk])
+    if (this.#rules.mountsDisks !== false)
+      execFileSync('mount', ['-t', 'tmpfs', '-o', `${DISK_SIZE},mode=700`, 'tmpfs', disk])
     this.#disks.add(disk)
     return disk
   }

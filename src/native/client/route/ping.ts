@@ -33,7 +33,7 @@ type Ping = (options: CallOptions) => Promise<void>
  * because an election may be about to end, or another node may know a way.
  *
  * @param hasNode whether the program runs the node. Its first success then waits until the node has its data, because a
- * platform takes that success as the signal to discard older replicas.
+ * platform takes that success as the signal to discard older replicas. A spare that gets a copy later fails meanwhile.
  */
 export function pingOf(router: Router, hasNode: boolean, pingRegisters: Ping): Ping {
   let isStarting = hasNode
@@ -45,7 +45,7 @@ export function pingOf(router: Router, hasNode: boolean, pingRegisters: Ping): P
       if (isStarting) status = await askStatus(router, options)
     }
     if (status.accepts?.paxos === false) await pingRegisters(brief)
-    if (isStarting && status.awaitsCopy === true) throw new TroupeError('OVERLOADED', COPYING)
+    if (isStarting ? status.awaitsCopy : hasNode && status.isCopying) throw new TroupeError('OVERLOADED', COPYING)
     isStarting = false
   }
 }

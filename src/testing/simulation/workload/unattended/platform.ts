@@ -25,7 +25,12 @@ const [BALLAST_KEYS, BALLAST_BYTES] = [64, LEAST_BYTES_PER_SECOND / 8]
 export function inOneRegion(scenario: Scenario): Scenario {
   const { network, ...rest } = withPlatform(scenario)
   const [least, most] = network.delayMs
-  return { ...rest, logBytes: 2 ** 20, diskBytes: 2 ** 26, network: { ...network, delayMs: [Math.min(least, 2), Math.min(most, 5)] } }
+  return {
+    ...rest,
+    logBytes: 2 ** 20,
+    diskBytes: 2 ** 26,
+    network: { ...network, delayMs: [Math.min(least, 2), Math.min(most, 5)] },
+  }
 }
 
 export function platformWorkload({ cluster }: WorkloadPorts): Workload {
@@ -62,6 +67,9 @@ async function stop(service: Service, nodes: readonly NodeId[]): Promise<void> {
     if (now() - signalledAt > KILL_MS) throw new Violation(`${node} needs ${now() - signalledAt} ms for its stop`)
   }
   await Promise.all(nodes.map(stopOne))
+  // A spare that takes a place is not ready while it copies.
+  const others = service.nodes.filter((node) => service.replicas.get(node)?.state === 'serving')
+  await service.until(() => others.find((node) => service.cluster.status(node)?.isCopying)?.concat(' still copies'))
 }
 
 async function blueGreen(service: Service): Promise<void> {

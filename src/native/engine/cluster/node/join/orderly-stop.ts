@@ -37,7 +37,9 @@ interface StopParts {
 /** How often the node asks the leader, and how often it looks whether it may stop. */
 const [ASK_MS, LOOK_MS] = [100, 10]
 /** How long the node waits before data moves: all others may be about to stop too. */
-const GRACE_MS: Millis = 1000
+const GRACE_MS: Millis = 500
+/** When a node that still has the only copy makes an early backup. */
+const EARLY_MS: Millis = 1000
 /** When the node gives up its votes without successors. Some platforms kill it five seconds after their signal. */
 const VOTES_MS: Millis = 2000
 /** How long before its deadline the node stops waiting for others, and makes the last backup. */
@@ -61,6 +63,7 @@ export class OrderlyStop {
   readonly #lastBackup: LastBackup
   /** From when on the node asks the others to take over each of its duties. */
   #asksFrom: Record<StopNeed, Millis> | undefined
+  #announcedAt: Millis = Infinity
   #reported: StopNeed | undefined
   #isReleased = false
 
@@ -79,7 +82,9 @@ export class OrderlyStop {
       votes: Math.min(before?.votes ?? Infinity, now + Math.min(VOTES_MS, timeoutMs / 3)),
     }
     this.#parts.readiness.take('announced')
-    if (before === undefined) this.#context.ports.guard(() => this.#ask())
+    if (before !== undefined) return
+    this.#announcedAt = now
+    this.#context.ports.guard(() => this.#ask())
   }
 
   /** Calls `done` when the others can go on without this node, when waiting cannot help, or after `timeoutMs`. */
@@ -149,7 +154,7 @@ export class OrderlyStop {
     if (this.#isReleased) return
     ports.scheduler.at(ports.clock.now() + ASK_MS, () => ports.guard(() => this.#ask()))
     leaders.handOver(ports.clock.now())
-    const isLate = ports.clock.now() >= (this.#asksFrom?.copies ?? Infinity)
+    const isLate = ports.clock.now() >= this.#announcedAt + EARLY_MS
     if (isLate && this.#lastBackup.isWanted && this.#hasOnlyCopy) this.#lastBackup.saveEarly()
     if (!this.#isSteered) return
     const need = this.#need

@@ -62,18 +62,21 @@ export function downShardsOf(view: NodeView): readonly number[] {
   return (shardMap?.shards ?? []).flatMap((id, shard) => (hasQuorums(view, [id]) ? [] : shard))
 }
 
+/** Whether this node is to keep all data, and has not loaded it yet. */
+export function lacksCopy({ settings, groups, readiness }: NodeView): boolean {
+  const keepsAll = settings.choosesRoles === true && groups.level >= STANDBY_LEVEL && groups.isKeeper
+  return keepsAll && !readiness.hasCopy() && !groups.hasCopy
+}
+
 /** Whether a platform must wait before it takes this node for a replacement of an older one. */
 export function awaitsCopy(view: NodeView): boolean {
   const { settings, groups } = view
-  if (groups.loaded < 1) return true
-  if (!settings.choosesRoles) return false
+  if (groups.loaded < 1 || lacksCopy(view)) return true
+  if (!settings.choosesRoles || settings.generation > 1) return false
   const isAble = (node: NodeId): boolean => memberState(view, node) === 'up' && !view.disk.isFullAt(node)
   const { members, copies } = groups.memberList
   const staying = members.filter((member) => isFit(member, isAble))
-  const hasStandbys = groups.level >= STANDBY_LEVEL
-  if (hasStandbys && groups.isKeeper && !view.readiness.hasCopy() && !groups.hasCopy) return true
-  if (settings.generation > 1) return false
-  if (hasStandbys) {
+  if (groups.level >= STANDBY_LEVEL) {
     // A new node waits for all copies. If it is a spare, newer nodes must have taken its place as a stand-by.
     const { joinedIn: own = 0 } = members.find(({ node }) => node === settings.node) ?? {}
     const keepers = staying.filter(isKeeper)

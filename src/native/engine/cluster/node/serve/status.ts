@@ -20,6 +20,7 @@ import {
   awaitsCopy,
   downShardsOf,
   hasQuorums,
+  lacksCopy,
   memberState,
   type NodeView,
   reportedVoters,
@@ -30,6 +31,7 @@ import {
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
   const { zones, rival } = view.introductions
+  const isCopying = lacksCopy(view) && !groups.pace.rules.isPaused && !view.disk.isFullAt(settings.node)
   const members = groups.memberList.members.map((member) => memberStatus(view, member))
   return {
     cluster: settings.cluster,
@@ -41,6 +43,7 @@ export function statusOf(view: NodeView): ClusterStatus {
     groups: groupIds(groups).flatMap((id) => groupStatus(view, id)),
     accepts: acceptanceOf(view),
     ...(awaitsCopy(view) && { awaitsCopy: true }),
+    ...(isCopying && { isCopying }),
     ...defined({ rival }),
     ...migrationOf(groups),
     ...(zones.size === 0 ? {} : { criticalZones: exposureOf(electoratesOf(view), zones) }),
