@@ -89,7 +89,8 @@ function serve(archives: readonly [Archive, Archive]): void {
   parent.on('message', (message: ToBackups) => {
     if (message.type === 'time') offset = message.time - real.clock.now()
     else if (message.type === 'start') work = begin(archives, message)
-    else if (message.type === 'makeEarly' || message.type === 'makeLast') lastMade = lastMade.then(() => make(message.type))
+    else if (message.type === 'makeEarly' || message.type === 'makeLast')
+      lastMade = lastMade.then(() => make(message.type))
     else halt.abort(new TroupeError('CLOSED', 'the node stops'))
     if (message.type !== 'stop') return
     stop.abort(halt.signal.reason)

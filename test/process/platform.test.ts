@@ -40,7 +40,7 @@ async function platform(hasBackup: boolean, more: Record<string, string> = {}) {
     settingsOf,
     launch,
     /** Starts the nodes at these places, and connects a client to them. */
-    async start(...places: number[]) {
+    start: async (...places: number[]) => {
       const nodes = places.map(launch)
       const connect = places.map((at) => addresses[at] ?? '')
       const client = await open({ connect, waitForCluster: '2m', logLevel: 'error' })

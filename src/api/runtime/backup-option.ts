@@ -59,7 +59,16 @@ export function parseBackup(raw: unknown, name: string): BackupSettings {
   const [restores, isCopy] = [restore !== 'manual', restore === 'copy']
   if (restores && recipients.length > 0 && key === undefined)
     throw invalidArgument(`${part(`restore=${restore}`)} cannot open encrypted backups without a key: add \`key=FILE\``)
-  return { target, everyMs, keep: countOf(query, everyMs, part), restores, isCopy, key, recipients, ...serverOf(query, part) }
+  return {
+    target,
+    everyMs,
+    keep: countOf(query, everyMs, part),
+    restores,
+    isCopy,
+    key,
+    recipients,
+    ...serverOf(query, part),
+  }
 }
 
 function serverOf(

@@ -62,7 +62,7 @@ export class Ending {
 
   /** Drains the application's workers. Entities and workflows go on, because requests that still run may need them. */
   refuseJobs(timeout: Millis): void {
-    for (const worker of [...this.workers]) if (worker.takesJobs === true) this.#drainOnce(worker, timeout)
+    for (const worker of this.workers) if (worker.takesJobs === true) this.#drainOnce(worker, timeout)
   }
 
   #drainOnce(worker: Working, timeout: Millis): void {
@@ -109,7 +109,7 @@ export class Ending {
     const end = clock.now() + timeout
     const left = (): Millis => Math.max(0, end - clock.now())
     const begun = [...this.#draining.values()]
-    for (const worker of [...this.workers]) this.#drainOnce(worker, timeout)
+    for (const worker of this.workers) this.#drainOnce(worker, timeout)
     this.end(closing())
     // Workers that have begun earlier may have got a longer time.
     await Promise.all([...this.#draining.values()].slice(begun.length))

@@ -145,7 +145,11 @@ export class HealthChecks {
 }
 
 /** Waits for load balancers. If all nodes stop, these have no other to choose, and the last backup needs the time. */
-export async function giveNotice(ports: TimePorts, noticeMs: Millis, status: () => Promise<ClusterStatus>): Promise<void> {
+export async function giveNotice(
+  ports: TimePorts,
+  noticeMs: Millis,
+  status: () => Promise<ClusterStatus>,
+): Promise<void> {
   const isLast = ({ backup, members }: ClusterStatus): boolean =>
     backup?.backsUpAtStop === true && members.every(({ state, isStopped }) => isStopped || state === 'down')
   const end = ports.clock.now() + noticeMs

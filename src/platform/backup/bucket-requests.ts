@@ -4,7 +4,7 @@ import { pipeline, Readable, Transform } from 'node:stream'
 import type { $Command, S3, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes } from '@aws-sdk/client-s3'
 import type { BackupSettings } from '../../api/runtime/backup-option.ts'
 import { type ErrorCode, isTroupeError, TroupeError } from '../../base/error.ts'
-import type { Ask, Attempt, Patience } from './store.ts'
+import type { Ask, Attempt, Repeats } from './store.ts'
 
 type Command<Input extends ServiceInputTypes, Output extends ServiceOutputTypes> = $Command<
   Input,
@@ -66,11 +66,11 @@ export class BucketRequests {
     this.#ask = ask
   }
 
-  /** @param patience `brief` suits a request that the next backup makes up for */
+  /** @param repeats `brief` suits a request that the next backup makes up for */
   async ask<Answer>(
     action: string,
     request: (send: Send) => Promise<Answer>,
-    patience: Patience = 'long',
+    repeats: Repeats = 'long',
   ): Promise<Answer> {
     try {
       return await this.#ask(
@@ -78,7 +78,7 @@ export class BucketRequests {
         (attempt) => request((command) => this.#send(command, attempt)),
         (error) => {
           if (!mayPass(error as Failure)) return 'none'
-          return this.#hasAnswered ? patience : 'brief'
+          return this.#hasAnswered ? repeats : 'brief'
         },
       )
     } catch (error) {

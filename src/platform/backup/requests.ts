@@ -9,32 +9,32 @@ import { JoinedSignal } from '../../call/aborts.ts'
 import { atDeadline } from '../../call/deadlines.ts'
 import { orAborted } from '../../call/pause.ts'
 import { type RetryPorts, retry } from '../../call/retry.ts'
-import type { Ask, Attempt, Patience } from './store.ts'
+import type { Ask, Attempt, Repeats } from './store.ts'
 
 /** A request may be silent for the interval of the backups, within these bounds. */
 const [LEAST_SILENCE_MS, MOST_SILENCE_MS] = [10_000, 60_000]
 /** A request is repeated for the interval too. The upper bound is half the time for which leaders keep an unread copy. */
-const [LEAST_PATIENCE_MS, MOST_PATIENCE_MS] = [30_000, 300_000]
-const BRIEF_PATIENCE_MS: Millis = 2000
+const [LEAST_REPEATS_MS, MOST_REPEATS_MS] = [30_000, 300_000]
+const BRIEF_REPEATS_MS: Millis = 2000
 const PAUSES: Pauses = { firstMs: 100, longestMs: 10_000 }
 
 export function requestsTo({ target, everyMs }: BackupSettings, ports: RetryPorts, closed?: AbortSignal): Ask {
-  const patienceMs: Record<Patience, Millis> = {
+  const repeatsMs: Record<Repeats, Millis> = {
     none: 0,
-    brief: BRIEF_PATIENCE_MS,
-    long: Math.min(Math.max(everyMs, LEAST_PATIENCE_MS), MOST_PATIENCE_MS),
+    brief: BRIEF_REPEATS_MS,
+    long: Math.min(Math.max(everyMs, LEAST_REPEATS_MS), MOST_REPEATS_MS),
   }
-  return (action, request, patienceAfter = () => 'none') => {
+  return (action, request, repeatsAfter = () => 'none') => {
     let silenceMs = Math.min(Math.max(everyMs, LEAST_SILENCE_MS), MOST_SILENCE_MS)
     let failedAt: Millis | undefined
     const isTransient = (error: unknown): boolean => {
       // Nobody sees the bytes leave the system's buffers, and some servers join parts without a sign of life.
       if (isTroupeError(error, 'TIMEOUT')) silenceMs *= 2
       failedAt ??= ports.clock.now()
-      return ports.clock.now() - failedAt < patienceMs[patienceAfter(error)]
+      return ports.clock.now() - failedAt < repeatsMs[repeatsAfter(error)]
     }
     // The timers of the ports keep no process alive, so `troupe restore` would end during a pause.
-    const alive = setInterval(() => {}, MOST_PATIENCE_MS)
+    const alive = setInterval(() => {}, MOST_REPEATS_MS)
     return retry(ports, { ...PAUSES, isTransient }, closed, () =>
       untilSilent(ports, { what: `${action} ${target}`, silenceMs, closed }, request),
     ).finally(() => clearInterval(alive))

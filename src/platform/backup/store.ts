@@ -10,13 +10,13 @@ export interface Attempt {
 }
 
 /** For how long after its first failure a request is repeated. */
-export type Patience = 'none' | 'brief' | 'long'
+export type Repeats = 'none' | 'brief' | 'long'
 
-/** Runs one request to the target, and repeats it as `patienceAfter` says. `action` names it in errors, such as `list`. */
+/** Runs one request to the target, and repeats it as `repeatsAfter` says. `action` names it in errors, such as `list`. */
 export type Ask = <Answer>(
   action: string,
   request: (attempt: Attempt) => Promise<Answer>,
-  patienceAfter?: (error: unknown) => Patience,
+  repeatsAfter?: (error: unknown) => Repeats,
 ) => Promise<Answer>
 
 /**

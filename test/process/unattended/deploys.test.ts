@@ -70,7 +70,11 @@ const EVENTS: Readonly<Record<string, (platform: Platform) => Promise<unknown>>>
 /** Connects a client only for one task, because a deploy may replace all nodes that it knows. */
 async function withClient({ replicas }: Platform, task: (client: Troupe) => Promise<unknown>): Promise<void> {
   const client = await open({ connect: replicas.map(({ address }) => address) })
-  await task(client).finally(() => client.close())
+  try {
+    await task(client)
+  } finally {
+    await client.close()
+  }
 }
 
 function photoOf(key: string): Uint8Array {
@@ -103,7 +107,6 @@ function measureStops(stage: Stage, { stops }: Platform): void {
 }
 
 async function auditAll(platform: Platform, { purchases }: Customers, megabytes: number): Promise<void> {
-  expect(purchases.length).toBeGreaterThan(0)
   await withClient(platform, async (client) => {
     await audit(client, purchases)
     for (const keys of batchesOf(megabytes)) {
@@ -132,6 +135,7 @@ test(
     })
     measureStops(stage, platform)
     stage.measure('orders', customers.purchases.length)
+    expect(customers.purchases.length).toBeGreaterThan(0)
     await auditAll(platform, customers, MEGABYTES)
   }),
 )
@@ -149,6 +153,7 @@ test(
     await discard(platform, platform.replicas)
     measureStops(stage, platform)
     await platform.growTo(3)
+    expect(customers.purchases.length).toBeGreaterThan(0)
     await auditAll(platform, customers, STOPPED_MEGABYTES)
   }),
 )

@@ -13,7 +13,7 @@ export const RENEW_MS: Millis = 3000
 /** An owner is dead if its record stays the same for this long. The loss of the renewing node costs two renewals. */
 export const LEASE_MS: Millis = 12_000
 const WATCH_MS: Millis = 1000
-const AGAIN_MS: Millis = 100
+const RETRY_DELAY_MS: Millis = 100
 /** The term of a former owner. Its record claims nothing, and only shows that the cluster has returned. */
 const FORMER = 0
 
@@ -197,7 +197,7 @@ export class Ownership {
 
   /** A request can fail because another node replaces or deletes the same record at that moment. */
   #twice<Answer>(request: () => Promise<Answer>): Promise<Answer> {
-    return request().catch(() => pause(this.#time, AGAIN_MS).then(request))
+    return request().catch(() => pause(this.#time, RETRY_DELAY_MS).then(request))
   }
 }
 

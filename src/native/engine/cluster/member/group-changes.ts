@@ -108,7 +108,14 @@ export class GroupChanges {
     const waiting = added.filter((node) => !mayCopy || (isThrottled(node) && receivers.has(node)))
     if (mayCopy) for (const node of added.filter(isThrottled)) receivers.add(node)
     const hasCaughtUp = (node: NodeId): boolean => this.#mayGetVote(id, node) && this.#lagOf(group, node) <= LAG_BYTES
-    const peers = { hasCaughtUp, isAlive, waiting, muted: mutedOf(list), stopping: stoppingOf(list), zones: zonesOf(list) }
+    const peers = {
+      hasCaughtUp,
+      isAlive,
+      waiting,
+      muted: mutedOf(list),
+      stopping: stoppingOf(list),
+      zones: zonesOf(list),
+    }
     const change = nextChange(core.configuration, wanted, peers)
     if (change !== undefined) group.submit({ type: 'change-members', ...change })
     const isCopying = waiting.length > 0 || this.#receiversOf(group).some(isAlive)

@@ -275,7 +275,11 @@ export class Members {
     const { readiness, transport } = this.#ports
     // One change notes all nodes that stop together, so that no vote moves to one of them.
     const stopOf = (name: string): number | undefined =>
-      name === node ? generation : readiness.has('announced', name as NodeId) ? transport.generations.get(name) : undefined
+      name === node
+        ? generation
+        : readiness.has('announced', name as NodeId)
+          ? transport.generations.get(name)
+          : undefined
     const next =
       withMembers(state.list, (member) => ({ stoppedIn: stopOf(member.node) ?? member.stoppedIn })) ??
       withRoles(state, { ...this.#attendance, need })

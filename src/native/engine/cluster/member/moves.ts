@@ -26,7 +26,7 @@ export function planOf(
   meta: Group,
   state: ClusterState,
   request: PlanRequest,
-  { entryOf, cast }: { entryOf(list: MemberList): Entry; cast(list: MemberList): MemberList },
+  { entryOf, cast }: { entryOf: (list: MemberList) => Entry; cast: (list: MemberList) => MemberList },
 ): MovePlan {
   const { adding = [], removing = [] } = request
   const { cancelled, ...rules } = appliedMoveRules(meta)
