@@ -70,8 +70,8 @@ function begin(
     void untilOrphaned(ports, new Ownership(time, archive), orphanMs).then((isSo) => isSo && tell({ type: 'orphaned' }))
   const last = { ...ports, archive: lasting, signal: stop.signal }
   return {
-    makeEarly: async () => ownership && backUpAtOnce(last, settings.keep, ownership, 'scheduled'),
-    makeLast: async () => ownership && makeLastBackup(last, settings.keep, ownership),
+    makeEarly: async () => ownership && backUpAtOnce(last, settings, ownership, 'scheduled'),
+    makeLast: async () => ownership && makeLastBackup(last, settings, ownership),
     end: async () => {
       await Promise.allSettled([running, ownership && releaseIfAlone(ports, ownership)])
       await driver.close()

@@ -72,7 +72,7 @@ export function startKeeper(scene: Scene, archive: Archive, options: KeeperOptio
     halt: () => halted.abort(),
     makeLast: () => {
       halted.abort()
-      return makeLastBackup({ ...ports, signal: new AbortController().signal }, keep, ownership)
+      return makeLastBackup({ ...ports, signal: new AbortController().signal }, { everyMs, keep }, ownership)
     },
   }
   const keepers = keepersOf.get(scene)?.set(node, keeper)

@@ -217,6 +217,35 @@ test('a spare that takes the place of stopped nodes is not ready until it has it
   expect(await isReady()).toBe(true)
 })
 
+test('stand-bys get the votes while moves are paused', async () => {
+  const { scene, troupe, stop, problems } = await begin('automatic', 6)
+  await scene.pass(5000)
+  await scene.settled(troupe.cluster.changeMoves({ action: 'pause' }))
+  expect(await stop(N1, N2, N3)).toBeLessThan(3000)
+  expect(await problems()).toEqual([])
+})
+
+test('a stand-by that has crashed as it copied does not count as a copy', async () => {
+  const { scene, cluster, fleet, slowCopies } = await begin('automatic', 3)
+  await slowCopies()
+  fleet.start()
+  await scene.pass(2000)
+  fleet.kill(N4)
+  await scene.pass(3000)
+  fleet.start(N4)
+  await scene.pass(1000)
+  for (const node of [N1, N2, N3]) fleet.kill(node)
+  await scene.pass(3000)
+  expect(doctor(cluster.status(N4))[0]).toContain('restore your last backup')
+})
+
+test('a node with automatic roles becomes ready among nodes with manual ones', async () => {
+  const { cluster, start, members } = await begin('manual', 3)
+  cluster.settings = { choosesRoles: true }
+  await start()
+  expect(members()).toHaveLength(4)
+})
+
 test('a stand-by takes the vote of a crashed node at once, so another node may crash seconds later', async () => {
   const { scene, fleet, problems } = await begin('automatic', 5)
   for (const node of [N1, N2, N3]) {

@@ -5,6 +5,8 @@ import { TroupeError } from '../../base/error.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import type { UnfinishedWrites } from '../../call/unfinished-writes.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import { lastBackupMs } from '../../contract/model/backup.ts'
+import { isLastStop } from '../../contract/model/status.ts'
 import { stopActors } from '../actor/process/stop.ts'
 import type { Trimmer } from '../data/map/trimmer.ts'
 import { waitAtMost } from '../data/waiting.ts'
@@ -13,10 +15,11 @@ import type { ActorParts } from './actor-parts.ts'
 
 /** How long a program that closes may take to enforce the limits of the maps that it has just written. */
 const TRIM_MS: Millis = 1000
+const STATUS_MS: Millis = 500
 
 /** The parts of a Troupe that must end with it. */
 interface Running {
-  readonly driver: Pick<CompleteDriver, 'settled' | 'close'>
+  readonly driver: Pick<CompleteDriver, 'settled' | 'close' | 'status'>
   /** Undefined while the program has not used actors. */
   readonly actors: ActorParts | undefined
   readonly trimmer: Pick<Trimmer, 'ended'>
@@ -108,16 +111,36 @@ export class Ending {
     this.#ports.announceStop?.(timeout)
     const end = clock.now() + timeout
     const left = (): Millis => Math.max(0, end - clock.now())
-    const begun = [...this.#draining.values()]
+    const begun = this.#draining.size
     for (const worker of this.workers) this.#drainOnce(worker, timeout)
     this.end(closing())
+    const all = [...this.#draining.values()]
+    const reserveMs = await this.#reserveOf(Promise.all(all), timeout)
+    const spare = (): Millis => Math.max(0, left() - reserveMs)
+    if (reserveMs === 0) await Promise.all(all.slice(begun))
     // Workers that have begun earlier may have got a longer time.
-    await Promise.all([...this.#draining.values()].slice(begun.length))
-    if (begun.length > 0) await waitAtMost(this.#ports, left(), Promise.all(begun))
+    if (reserveMs === 0 && begun > 0) await waitAtMost(this.#ports, left(), Promise.all(all))
     const { actors } = this.#running()
-    if (actors !== undefined) await stopActors(actors.program, left())
-    await waitAtMost(this.#ports, left(), Promise.all([this.#ports.unfinished.settled(), driver.settled()]))
+    if (actors !== undefined) await stopActors(actors.program, spare())
+    await waitAtMost(this.#ports, spare(), Promise.all([this.#ports.unfinished.settled(), driver.settled()]))
     await drain?.(left())
+  }
+
+  /** Returns the time that a last backup needs, if handlers still run when only this time is left. */
+  async #reserveOf(handled: Promise<unknown>, timeout: Millis): Promise<Millis> {
+    if (this.#ports.drain === undefined || this.#draining.size === 0) return 0
+    const reserveMs = lastBackupMs(timeout)
+    let isHandled = false
+    await waitAtMost(
+      this.#ports,
+      timeout - reserveMs,
+      handled.then(() => (isHandled = true)),
+    )
+    if (isHandled) return 0
+    const status = await this.#running()
+      .driver.status({ timeout: STATUS_MS })
+      .catch(() => undefined)
+    return status !== undefined && isLastStop(status) ? reserveMs : 0
   }
 
   async #closeParts(): Promise<void> {

@@ -7,7 +7,7 @@ import type { Millis, TimePorts } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, ClusterStatus, GroupStatus, Migration } from '../../contract/contract.ts'
 import { restoringHealth, UNFOUNDED } from '../../contract/model/backup.ts'
-import { isServing } from '../../contract/model/status.ts'
+import { isLastStop, isServing } from '../../contract/model/status.ts'
 import type { WorkerProblems } from '../message/worker-problems.ts'
 
 /** The result of `troupe.health`. */
@@ -150,15 +150,13 @@ export async function giveNotice(
   noticeMs: Millis,
   status: () => Promise<ClusterStatus>,
 ): Promise<void> {
-  const isLast = ({ backup, members }: ClusterStatus): boolean =>
-    backup?.backsUpAtStop === true && members.every(({ state, isStopped }) => isStopped || state === 'down')
   const end = ports.clock.now() + noticeMs
   let isOver = false
   while (!isOver && ports.clock.now() < end) {
     // A slow answer must not prolong the notice.
     status().then(
       (known) => {
-        isOver ||= isLast(known)
+        isOver ||= isLastStop(known)
       },
       () => {},
     )

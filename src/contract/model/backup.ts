@@ -41,6 +41,11 @@ export function lateAfter(everyMs: Millis): Millis {
   return 2 * everyMs + 60_000
 }
 
+/** How much of the time of a stop is kept for a last backup. */
+export function lastBackupMs(timeoutMs: Millis): Millis {
+  return Math.min(5000, (2 * timeoutMs) / 3)
+}
+
 /** The reason in health checks. They need no token, so it does not name the target. */
 export function restoringHealth({ failure, progress }: BackupStatus): string {
   const owned = 'another cluster owns the target of the backups. For a copy of its data, set `restore=copy`'

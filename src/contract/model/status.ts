@@ -187,6 +187,11 @@ export interface ConsumerStatus {
   readonly oldestUnsettledMs: Millis
 }
 
+/** Whether all nodes stop, and will make a last backup. */
+export function isLastStop({ backup, members }: ClusterStatus): boolean {
+  return backup?.backsUpAtStop === true && members.every(({ state, isStopped }) => isStopped || state === 'down')
+}
+
 /** Whether a member answers and votes. A node that is starting does both. */
 export function isServing({ state }: Pick<MemberStatus, 'state'>): boolean {
   return state === 'up' || state === 'starting'

@@ -5,7 +5,8 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
 const MARK = 'abandon'
-const STAYS = /^(abandon|lock|lost\+found)/
+/** The files of a node. The directory may also have those of the application. */
+const OWN = /^((charter|directory|identity)(\..+)?|head|reach|started|(blocks|log|pieces|reserve|snapshot)-\d.*)$/
 
 export function markAbandoned(directory: string): Promise<void> {
   return writeFile(join(directory, MARK), '', { mode: 0o600 })
@@ -16,6 +17,6 @@ export function clearIfAbandoned(directory: string): void {
   if (!existsSync(join(directory, MARK))) return
   const aside = join(directory, `abandoned-${Date.now()}`)
   mkdirSync(aside, { mode: 0o700 })
-  for (const name of readdirSync(directory)) if (!STAYS.test(name)) renameSync(join(directory, name), join(aside, name))
+  for (const name of readdirSync(directory)) if (OWN.test(name)) renameSync(join(directory, name), join(aside, name))
   rmSync(join(directory, MARK))
 }

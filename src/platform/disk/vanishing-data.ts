@@ -61,7 +61,13 @@ export function vanishingData(
   if (dataDir === undefined || platform === undefined || isEmulated(environment)) return
   const vanishes = (path: string): boolean => isTemporary(realPathOf(resolve(path)), mounts(), platform)
   if (!vanishes(dataDir)) return
-  if (peers.length > 0 && backup?.restores === true && (isBucket(backup.target) || !vanishes(backup.target))) return
+  if (
+    peers.length > 0 &&
+    backup?.restores === true &&
+    !backup.isCopy &&
+    (isBucket(backup.target) || !vanishes(backup.target))
+  )
+    return
   return `${platform.name} deletes the data directory ${dataDir} when it replaces this instance: ${platform.remedy}. See docs/guide/operate/platforms.md`
 }
 

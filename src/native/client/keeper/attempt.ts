@@ -1,17 +1,20 @@
 /** One attempt to add a backup to the history. The record lets only one node at a time reserve a number. */
 
-import { isTroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import { BackupEncoder, TITLE } from '../backup/format.ts'
 import { type Listing, listingOf, nameOf, ownerFileOf, readName, type StoredBackup } from './history.ts'
 import { OtherOwner, type Ownership } from './ownership.ts'
-import { type BackupPorts, type Failure, failureOf } from './ports.ts'
+import { type BackupPlan, type BackupPorts, type Failure, failureOf } from './ports.ts'
 import type { BackupRecord, LastBackup, SharedRecord } from './record.ts'
 import { admit, conflictIn, expired, inheritance, owns, sparing } from './retention.ts'
 
 /** A node deletes only this soon after it has confirmed that its cluster owns the target. */
 const CONFIRMED_MS: Millis = 1000
+
+const MAY_STILL_RUN =
+  'the newest backup is from a cluster of version 0.4.0, which may still run. So this cluster writes none in its first interval'
 
 export class BackupAttempt {
   readonly #ports: BackupPorts
@@ -41,12 +44,17 @@ export class BackupAttempt {
   }
 
   /** Like `run`, but it waits for no owner, and tidies less. Resolves with the conflict that would prevent a restore. */
-  async runAtOnce(keep: number, kind: BackupRecord['kind']): Promise<Failure | undefined> {
+  async runAtOnce({ keep, everyMs }: BackupPlan, kind: BackupRecord['kind']): Promise<Failure | undefined> {
     const listing = await this.#claim((owner) => {
-      throw new OtherOwner(this.#ports.archive.target, owner)
+      // This owner may be dead, so the cluster must not take itself for a copy.
+      throw new TroupeError('WRONG_CLUSTER', new OtherOwner(this.#ports.archive.target, owner).message)
     })
     if (this.#record.value.ancestor !== undefined) await this.#inherit(listing)
-    await this.#reserve(listing, kind)
+    const { extras = [], sparedUpTo = -1 } = this.#record.value
+    if ((listing.history[0]?.number ?? 0) <= sparedUpTo) throw new TroupeError('WRONG_CLUSTER', MAY_STILL_RUN)
+    const counted = listing.history.find(({ number }) => !extras.includes(number))
+    const isExtra = counted !== undefined && this.#ports.clock.wallTime() - counted.savedAt < everyMs
+    await this.#reserve(listing, kind, isExtra)
     const stored = await this.#store(listing, keep)
     // The backup is safe, whether or not the record learns of it.
     await this.#conclude(stored).catch(() => {})
@@ -96,13 +104,16 @@ export class BackupAttempt {
     await this.#record.change({ last: asLast(earlier) })
   }
 
-  #reserve({ history }: Listing, kind: BackupRecord['kind']): Promise<void> {
+  #reserve({ history }: Listing, kind: BackupRecord['kind'], isExtra = false): Promise<void> {
     const { archive, node } = this.#ports
     const { value } = this.#record
     // A cluster that does not know its own newest backup has lost data since then.
     const forgotten = history.filter(({ cluster, number }) => cluster === value.cluster && number > value.number)
+    const number = Math.max(value.number, history[0]?.number ?? 0) + 1
+    const extras = (value.extras ?? []).filter((extra) => history.some((backup) => backup.number === extra))
     return this.#record.change({
-      number: Math.max(value.number, history[0]?.number ?? 0) + 1,
+      number,
+      extras: isExtra ? [...extras, number] : extras,
       kind,
       worker: node,
       target: archive.target,
@@ -121,7 +132,7 @@ export class BackupAttempt {
     const file = await archive.write(name, this.#chunks())
     log.add({ level: 'debug', module: 'backup', code: 'BACKED_UP', message: `${archive.target} has got ${file.name}` })
     const whole = this.#lost.length === 0 ? file.name : (value.whole ?? history[0]?.name ?? '')
-    const obstacle = conflict ?? (await this.#prune(expired({ ...value, whole }, history, keep - 1)).catch(failureOf))
+    const obstacle = conflict ?? (await this.#prune(expired({ ...value, whole }, history, keep)).catch(failureOf))
     const failure = obstacle ?? this.#loss(history.find((backup) => backup.name === whole))
     return { last: { ...file, savedAt, tookMs: clock.now() - began }, whole, failure }
   }

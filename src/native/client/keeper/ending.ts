@@ -3,13 +3,13 @@
 import { isTroupeError } from '../../../base/error.ts'
 import { BackupAttempt } from './attempt.ts'
 import type { Ownership } from './ownership.ts'
-import { type BackupPorts, type Failure, failureOf } from './ports.ts'
+import { type BackupPlan, type BackupPorts, type Failure, failureOf } from './ports.ts'
 import { type BackupRecord, SharedRecord } from './record.ts'
 
 /** Makes a backup at once. It takes no lock, whose holder may be dead. Resolves with its failure. */
 export async function backUpAtOnce(
   ports: BackupPorts,
-  keep: number,
+  plan: BackupPlan,
   ownership: Ownership,
   kind: BackupRecord['kind'],
 ): Promise<Failure | undefined> {
@@ -17,7 +17,7 @@ export async function backUpAtOnce(
   for (;;) {
     try {
       await record.read({ signal: ports.signal })
-      return await new BackupAttempt(ports, record, ownership).runAtOnce(keep, kind)
+      return await new BackupAttempt(ports, record, ownership).runAtOnce(plan, kind)
     } catch (error) {
       // Another node has changed the record, such as one that gives up its own attempt.
       if (!isTroupeError(error, 'CONFLICT')) return failureOf(error)
@@ -28,14 +28,14 @@ export async function backUpAtOnce(
 /** Makes the backup of a cluster that takes no more writes, and releases the target. Resolves with its failure. */
 export async function makeLastBackup(
   ports: BackupPorts,
-  keep: number,
+  plan: BackupPlan,
   ownership: Ownership,
 ): Promise<Failure | undefined> {
   const { driver, signal } = ports
   try {
     const cluster = await driver.backups.identity({ signal })
     const endRenewals = ownership.keep(cluster)
-    const failure = await backUpAtOnce(ports, keep, ownership, 'last')
+    const failure = await backUpAtOnce(ports, plan, ownership, 'last')
     endRenewals()
     // Without the release, a successor only waits longer.
     await ownership.release(cluster).catch(() => {})

@@ -19,7 +19,7 @@ const ANSWER_MS: Millis = 2000
 const LOG_MS: Millis = 5000
 const RETRIES: Pauses = { firstMs: 1000, longestMs: 15_000 }
 /** A target that takes no writes must not prevent the restore. The first backup reports it. */
-const ignoreUnwritable = ignoring('FULL', 'FORBIDDEN', 'DIRECTORY_UNUSABLE')
+const ignoreUnwritable = ignoring('FULL', 'FORBIDDEN', 'DIRECTORY_UNUSABLE', 'UNREACHABLE', 'OVERLOADED', 'TIMEOUT')
 
 export class FirstStart {
   readonly #ports: BackupPorts

@@ -12,15 +12,10 @@ import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { BackupAttempt } from './attempt.ts'
 import type { Listing } from './history.ts'
 import { LEASE_MS, type Ownership, RENEW_MS } from './ownership.ts'
-import { type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
+import { type BackupPlan, type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
 import { SharedRecord } from './record.ts'
 import { admit } from './retention.ts'
 import { BackupSchedule } from './schedule.ts'
-
-export interface BackupPlan {
-  readonly everyMs: Millis
-  readonly keep: number
-}
 
 /** How often a node reads the record: while it waits for the next backup, and while that is due. */
 const [IDLE_POLL_MS, DUE_POLL_MS] = [5000, 500]

@@ -5,13 +5,15 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
-import { pause, repeat } from '../../../call/pause.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
+import { orAborted, pause, repeat } from '../../../call/pause.ts'
 import { hasReturned, type Listing, listingOf, ownerFileOf } from './history.ts'
 import type { Archive } from './ports.ts'
 
 export const RENEW_MS: Millis = 3000
 /** An owner is dead if its record stays the same for this long. The loss of the renewing node costs two renewals. */
 export const LEASE_MS: Millis = 12_000
+const REQUEST_MS: Millis = 4000
 const WATCH_MS: Millis = 1000
 const RETRY_DELAY_MS: Millis = 100
 /** The term of a former owner. Its record claims nothing, and only shows that the cluster has returned. */
@@ -67,7 +69,7 @@ export class Ownership {
     const { clock } = this.#time
     const [known, begunAt] = [this.#own, clock.now()]
     this.#own = undefined
-    const text = known && (await this.#archive.readNote(ownerFileOf(cluster)).catch(() => undefined))
+    const text = known && (await this.#inTime(this.#archive.readNote(ownerFileOf(cluster))).catch(() => undefined))
     if (text && termIn(text) !== FORMER) {
       this.#own = text === known ? await this.#write(cluster, termIn(text), signal) : text
       // A late write may have brought back a record that a successor had deleted.
@@ -168,7 +170,7 @@ export class Ownership {
     const text = `term ${term}, renewed at ${Math.round(clock.wallTime())} (${Math.round(clock.now())})`
     const written = this.#twice(() => {
       signal?.throwIfAborted()
-      return this.#archive.writeNote(ownerFileOf(cluster), text)
+      return this.#inTime(this.#archive.writeNote(ownerFileOf(cluster), text))
     })
     this.#writing = Promise.allSettled([this.#writing, written]).then(() => {})
     await written
@@ -193,6 +195,18 @@ export class Ownership {
       claims.sort((one, other) => other.term - one.term || other.cluster - one.cluster)
       return { ...listing, claims, begunAt }
     })
+  }
+
+  /** The archive repeats a request for minutes. One that hangs must not outlast the lease. */
+  async #inTime<Answer>(request: Promise<Answer>): Promise<Answer> {
+    const { clock } = this.#time
+    const late = new AbortController()
+    const message = `${this.#archive.target} has not answered within ${REQUEST_MS / 1000} s: check its server and the network`
+    const timer = atDeadline(this.#time, clock.now() + REQUEST_MS, () =>
+      late.abort(new TroupeError('TIMEOUT', message)),
+    )
+    request.catch(() => {})
+    return orAborted(request, late.signal).finally(() => timer.cancel())
   }
 
   /** A request can fail because another node replaces or deletes the same record at that moment. */

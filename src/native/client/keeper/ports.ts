@@ -1,7 +1,7 @@
 /** The ports through which automatic backups reach their node and their target. */
 
 import { type ErrorCode, isTroupeError, messageOf } from '../../../base/error.ts'
-import type { TimePorts } from '../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { BackupStatus } from '../../../contract/model/backup.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import { redactText } from '../../../telemetry/log/redact.ts'
@@ -26,6 +26,11 @@ export interface Archive {
   remove(name: string): Promise<void>
   /** Removes what the unfinished writes of some files have left. */
   sweep(isAbandoned: (name: string) => boolean): Promise<void>
+}
+
+export interface BackupPlan {
+  readonly everyMs: Millis
+  readonly keep: number
 }
 
 export type BackupState = Omit<BackupStatus, 'target' | 'everyMs' | 'backsUpAtStop'>

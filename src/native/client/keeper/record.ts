@@ -32,6 +32,8 @@ export interface BackupRecord {
   readonly restored?: string | undefined
   /** The names of the last backups from before each loss. */
   readonly spared?: readonly string[] | undefined
+  /** The numbers of the backups that stops have made between two scheduled ones. The retention does not count them. */
+  readonly extras?: readonly number[] | undefined
   /** The backups up to this number may belong to a cluster that still runs. */
   readonly sparedUpTo?: number | undefined
   /** The target of the last attempt. */

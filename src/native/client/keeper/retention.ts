@@ -63,12 +63,15 @@ export function sparing(
   return history.filter((backup) => added.includes(backup) || spared.includes(backup.name)).map(({ name }) => name)
 }
 
-/** The backups that the retention deletes, the oldest first. */
+/** The backups that the retention deletes when the record's backup is stored, the oldest first. Of the extras, two stay. */
 export function expired(record: BackupRecord, history: readonly StoredBackup[], keep: number): readonly StoredBackup[] {
-  const { whole, restored, spared = [], sparedUpTo = 0 } = record
+  const { whole, restored, spared = [], sparedUpTo = 0, extras = [] } = record
   const kept = new Set([whole, restored, ...spared])
+  const isExtra = ({ number }: Pick<StoredBackup, 'number'>): boolean => extras.includes(number)
+  const counted = history.filter((backup) => !isExtra(backup)).slice(isExtra(record) ? keep : keep - 1)
+  const superseded = history.filter(isExtra).slice(isExtra(record) ? 1 : 0)
   return history
-    .slice(keep)
+    .filter((backup) => counted.includes(backup) || superseded.includes(backup))
     .filter(({ name, number }) => !kept.has(name) && number > sparedUpTo)
     .reverse()
 }

@@ -36,6 +36,8 @@ export interface Introduction {
   readonly hasMetCluster?: true | undefined
   /** Whether the sender has a cluster, and reaches no leader of it. */
   readonly isStalled?: true | undefined
+  /** Whether the sender is stalled, and has no shard. */
+  readonly isStray?: true | undefined
   readonly levels: Levels
   readonly past: Past
   /** The present members, as far as the sender knows; undefined while they are the founders. */
@@ -78,6 +80,7 @@ const IS_OUTDATED = 1
 const IS_RECEIVER_OUTDATED = 2
 const HAS_MET_CLUSTER = 4
 const IS_STALLED = 8
+const IS_STRAY = 16
 const FIRST_LEVELS: Levels = { own: FIRST_LEVEL, agreed: FIRST_LEVEL }
 
 export function writeIntroduction(writer: ByteWriter, introduction: Introduction): void {
@@ -125,16 +128,16 @@ function readGroups(reader: ByteReader): readonly GroupId[] {
   return Array.from({ length: count }, () => reader.u32() as GroupId)
 }
 
-function writePast(writer: ByteWriter, { past, hasMetCluster, isStalled }: Introduction): void {
+function writePast(writer: ByteWriter, { past, hasMetCluster, isStalled, isStray }: Introduction): void {
   const { generation, starts, isOutdated, isReceiverOutdated } = past
   const outdated = (isOutdated ? IS_OUTDATED : 0) | (isReceiverOutdated ? IS_RECEIVER_OUTDATED : 0)
-  writer.u8(outdated | (hasMetCluster ? HAS_MET_CLUSTER : 0) | (isStalled ? IS_STALLED : 0))
+  writer.u8(outdated | (hasMetCluster ? HAS_MET_CLUSTER : 0) | (isStalled ? IS_STALLED : 0) | (isStray ? IS_STRAY : 0))
   writer.u53(generation)
   writer.u32(starts.length)
   for (const start of starts) writer.u53(start)
 }
 
-function readPast(reader: ByteReader): Pick<Introduction, 'past' | 'hasMetCluster' | 'isStalled'> {
+function readPast(reader: ByteReader): Pick<Introduction, 'past' | 'hasMetCluster' | 'isStalled' | 'isStray'> {
   const flags = reader.u8()
   const generation = reader.u53()
   const count = reader.u32()
@@ -144,5 +147,5 @@ function readPast(reader: ByteReader): Pick<Introduction, 'past' | 'hasMetCluste
   const isOutdated = (flags & IS_OUTDATED) !== 0
   const past = { generation, starts, isOutdated, isReceiverOutdated: (flags & IS_RECEIVER_OUTDATED) !== 0 }
   const has = (flag: number): true | undefined => (flags & flag) !== 0 || undefined
-  return { past, hasMetCluster: has(HAS_MET_CLUSTER), isStalled: has(IS_STALLED) }
+  return { past, hasMetCluster: has(HAS_MET_CLUSTER), isStalled: has(IS_STALLED), isStray: has(IS_STRAY) }
 }

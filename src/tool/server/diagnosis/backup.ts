@@ -4,8 +4,8 @@ import type { ClusterStatus } from '../../../contract/contract.ts'
 import { lateAfter, restoringReason, UNFOUNDED } from '../../../contract/model/backup.ts'
 import type { Problem } from '../schema/answer/cluster.ts'
 
-/** Platforms kill a process this long after they have asked it to stop. */
-const STOP_MS = 5000
+/** Platforms kill a process five seconds after their signal. That must fit the requests, an early backup and the last one. */
+const STOP_MS = 2000
 
 export function backupProblems({
   backup,
@@ -32,7 +32,7 @@ export function backupProblems({
     found.push({ code: 'BACKUP_LATE', severity: 'warning', message })
   }
   if (backsUpAtStop === true && tookMs > STOP_MS) {
-    const took = `The last backup took ${Math.ceil(tookMs / 1000)} s, but a stop may have only ${STOP_MS / 1000} s.`
+    const took = `The last backup took ${Math.ceil(tookMs / 1000)} s, but a stop of 5 s leaves it only ${STOP_MS / 1000} s.`
     const message = `${took} If all replicas stop and lose their disks, the writes since the last backup are lost. Keep a replica running, use lasting disks, or allow a longer stop.`
     found.push({ code: 'BACKUP_SLOW', severity: 'warning', message })
   }

@@ -238,6 +238,16 @@ export class Groups {
     return this.#members.members.some((member) => member.node === this.#settings.node && isKeeper(member))
   }
 
+  /** Whether this node has a replica of every group that has caught up once. */
+  get hasAllShards(): boolean {
+    return this.#shardMap?.groups.every(({ group }) => this.configurationOf(group) !== undefined) ?? false
+  }
+
+  /** Whether this node has no such replica of any shard. */
+  get hasNoShard(): boolean {
+    return [...this.#all.keys()].every((id) => id === META_GROUP || this.configurationOf(id) === undefined)
+  }
+
   /** Whether this node has a replica of every group, and has loaded it. While moves are paused, it may be behind. */
   get hasCopy(): boolean {
     const isWhole = (group: Group | undefined): boolean =>

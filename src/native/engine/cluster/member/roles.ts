@@ -5,6 +5,7 @@
 
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
+import { homesOf } from '../../../format/sharding/ranges.ts'
 import { spread } from '../../../format/sharding/zones.ts'
 import { type ListedMember, type MemberList, zonesOf } from '../../wire/member.ts'
 import { hasSeat, isLeaving, isSpare, stateAfter, type Transition } from '../../wire/member-state.ts'
@@ -61,10 +62,13 @@ export function entryOf({ version }: MemberList, { choosesRoles, hasStandbys }: 
 export function withRoles(state: ClusterState, attendance: Attendance): MemberList | undefined {
   const { isAble, need, hasStandbys } = attendance
   const members = state.list.members.filter((member) => !isLeaving(member) && !isLost(member, attendance))
-  const voters = chooseVoters(members, state, attendance)
+  const { voters, wished } = chooseVoters(members, state, attendance)
   if (!voters.some(({ node }) => isAble(node as NodeId))) return
   const others = hasStandbys ? members.filter((member) => !voters.includes(member)) : []
-  const standbys = chooseStandbys(others, voters, { ...attendance, count: state.list.copies })
+  const standbys = [
+    ...chooseStandbys(others, voters, { ...attendance, count: state.list.copies }),
+    ...others.filter((member) => wished.includes(member)),
+  ]
   const takesVotes = need === 'votes' && voters.some((member) => isFit(member, isAble))
   const roleOf = (member: ListedMember): Transition =>
     voters.includes(member) ? 'promote' : standbys.includes(member) ? 'standBy' : 'release'
@@ -74,8 +78,15 @@ export function withRoles(state: ClusterState, attendance: Attendance): MemberLi
   })
 }
 
-/** Prefers the members that have the data, so that it moves only for a reason. */
-function chooseVoters(members: readonly ListedMember[], state: ClusterState, attendance: Attendance): ListedMember[] {
+/**
+ * Prefers the members that have the data, so that it moves only for a reason. A member that the zones wish as a voter gets
+ * its copy as a stand-by first.
+ */
+function chooseVoters(
+  members: readonly ListedMember[],
+  state: ClusterState,
+  attendance: Attendance,
+): Record<'voters' | 'wished', readonly ListedMember[]> {
   const { list, isAway } = state
   const { isAble, choosesRoles, silentMs, need } = attendance
   const fit = members.filter((member) => isFit(member, isAble))
@@ -87,15 +98,25 @@ function chooseVoters(members: readonly ListedMember[], state: ClusterState, att
   const ready = heirs.filter((member) => keepsCopy(member, attendance))
   const late = need === undefined ? overdue(missing, state, attendance) : missing
   const replaced = missing.filter((member, at) => late.includes(member) || at >= missing.length - ready.length)
-  const wanted = [
+  // Only a voter can lead, so the home of a tenant gets its vote back.
+  const homes: readonly string[] = [...homesOf(state.shardMap.ranges).values()]
+  const isHome = (member: ListedMember): boolean => homes.includes(member.node) && keepsCopy(member, attendance)
+  const holding = [
+    ...fit.filter(isHome),
     ...fit.filter(hasSeat),
-    ...missing.filter((member) => !replaced.includes(member)),
-    ...new Set([...ready, ...heirs]),
-  ].map(({ node }) => node)
-  // Without enough others, a missing member keeps its place. It may return with its data.
-  const chosen = [...spread(wanted, zonesOf(list)), ...replaced.map(({ node }) => node)]
-  chosen.splice(choosesRoles ? list.copies : Math.max(list.copies, wanted.length))
-  return members.filter(({ node }) => chosen.includes(node))
+    ...missing.filter((one) => !replaced.includes(one)),
+    ...ready,
+  ]
+  const byZones = (some: readonly ListedMember[]): readonly string[] =>
+    spread([...new Set(some.map(({ node }) => node))], zonesOf(list))
+  const wanted = byZones([...holding, ...heirs])
+  const first = (order: readonly string[]): readonly ListedMember[] => {
+    // Without enough others, a missing member keeps its place. It may return with its data.
+    const chosen = [...new Set([...order, ...replaced.map(({ node }) => node)])]
+    chosen.splice(choosesRoles ? list.copies : Math.max(list.copies, wanted.length))
+    return members.filter(({ node }) => chosen.includes(node))
+  }
+  return { voters: first(attendance.hasStandbys ? [...byZones(holding), ...wanted] : wanted), wished: first(wanted) }
 }
 
 /**
@@ -109,13 +130,17 @@ function chooseStandbys(
 ): ListedMember[] {
   const { count, isAble } = attendance
   const mayStay = (member: ListedMember): boolean => !isSpare(member) && !isLate(member, attendance)
+  const isFull = (member: ListedMember): boolean =>
+    (attendance.crowdedMs?.(member.node as NodeId) ?? 0) >= takeOverDelayOf(member, attendance)
   const line = inLine(others.filter((member) => isFit(member, isAble) || mayStay(member)))
+  const fit = line.filter((member) => isFit(member, isAble))
   const lacking = voters.filter((member) => !isFit(member, isAble)).length
-  const substitutes = line.filter((member) => isFit(member, isAble)).slice(0, lacking)
+  // The newest member is not ready while only older ones have copies.
+  const newest = Math.max(...[...voters, ...fit].map(({ joinedIn = 0 }) => joinedIn))
   return [
-    ...line.slice(0, count),
-    ...substitutes,
-    ...line.filter((member) => keepsCopy(member, attendance)).slice(0, count),
+    ...[...line.filter((member) => !isFull(member)), ...line.filter(isFull)].slice(0, count),
+    ...fit.filter((member, at) => at < lacking || member.joinedIn === newest),
+    ...line.filter((member) => keepsCopy(member, attendance) && !isFull(member)).slice(0, count),
   ]
 }
 

@@ -11,6 +11,8 @@ import type { Replica } from './replica.ts'
 import { postpones } from './spares.ts'
 
 const LEARNER_ENTRIES = 128
+/** A learner that lacks at most this much of the log gets it like a voter. */
+const NEAR_BYTES = 4096
 
 /**
  * The number of heartbeat intervals without progress after which the leader asks a peer whether the appends in flight
@@ -180,9 +182,11 @@ function fillWindow(replica: Replica, peer: Progress): void {
  * Returns the last entry that a peer gets in any case. A voter gets all. A learner gets two for each new entry, so that it
  * catches up however far away it is.
  */
-function owedTo({ configuration, log }: Replica, { node, next, offered }: Progress): LogIndex {
+function owedTo({ configuration, log }: Replica, { node, next, match, offered }: Progress): LogIndex {
   // A voter that becomes a learner is both until the change ends, and the change needs its answers.
   if (!configuration.learners.includes(node) || configuration.outgoing.includes(node)) return log.lastIndex
+  // A stand-by must get the first entry of a new leader, even while moves are paused.
+  if (match > 0 && match >= log.snapshotIndex && log.bytes(match, log.lastIndex) <= NEAR_BYTES) return log.lastIndex
   return Math.min(log.lastIndex, next - 1 + 2 * (log.lastIndex - offered))
 }
 

@@ -86,7 +86,8 @@ export class Cluster {
       },
     }
     const ownership = new Ownership(ports, ports.archive)
-    this.#makeLast = () => makeLastBackup({ ...ports, signal: new AbortController().signal }, KEEP, ownership)
+    this.#makeLast = () =>
+      makeLastBackup({ ...ports, signal: new AbortController().signal }, { everyMs, keep: KEEP }, ownership)
     if (node === 'a') await new FirstStart(ports, ownership).run()
     else while (!(this.isServing || this.isStopping)) await pause(ports, 2000)
     await new BackupKeeper(ports, { everyMs, keep: KEEP }, ownership).run()

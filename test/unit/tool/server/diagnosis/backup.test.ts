@@ -16,7 +16,7 @@ test('a backup that takes longer than a stop is a warning only if a stop relies 
     const backup = { target: '/backups', everyMs: 10_000, isRestoring: false, last, backsUpAtStop }
     return backupProblems({ backup, members: [] }).map(({ code }) => code)
   }
-  expect([codesOf(5000, true), codesOf(5001, true), codesOf(5001, false)]).toEqual([[], ['BACKUP_SLOW'], []])
+  expect([codesOf(2000, true), codesOf(2001, true), codesOf(2001, false)]).toEqual([[], ['BACKUP_SLOW'], []])
 })
 
 test('doctor and the health check show the progress of a restore, and only doctor names the target', () => {

@@ -89,6 +89,8 @@ export class Announcer implements NodePart {
       isCurrent: readiness.hasCaughtUp() || groups.wereCurrent,
       // A new range shard does not make the copy partial, because its keys come from other shards.
       hasCopy: settings.choosesRoles === true && groups.isKeeper && (readiness.hasCopy() || groups.hasCopy),
+      hasAllShards: settings.choosesRoles === true && groups.hasAllShards,
+      choosesRoles: settings.choosesRoles,
       isDiskFull: this.#context.isDiskFull,
       isBehind,
       meta: groups.meta,

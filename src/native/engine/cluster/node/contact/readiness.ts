@@ -23,6 +23,8 @@ const HAS_RANGES = 16
 const DISK_FULL = 32
 const BEHIND = 64
 const HAS_COPY = 256
+const HAS_ALL_SHARDS = 16_384
+const CHOOSES_ROLES = 32_768
 
 /** The steps of a stop, each with its bit. `join/orderly-stop.ts` and `join/last-backup.ts` take them. */
 const STEPS = { announced: 512, drained: 128, seals: 1024, holds: 2048, saved: 4096, savesEarly: 8192 } as const
@@ -35,6 +37,8 @@ interface Report extends Partial<Pick<Groups, 'meta' | 'shardMap'>> {
   /** Whether each replica has had all writes of its group. The node has caught up from then on. */
   readonly isCurrent: boolean
   readonly hasCopy?: boolean
+  readonly hasAllShards?: boolean
+  readonly choosesRoles?: boolean | undefined
   readonly keepsData?: boolean
   readonly isDiskFull?: boolean
   readonly isBehind?: boolean
@@ -74,9 +78,10 @@ export class Readiness implements NodePart {
 
   /** A node holds its clients back while a peer makes the last backup. If it stops too, it never lets them in again. */
   #followSeals(): void {
-    if (this.has('announced') && this.peersThat('saved').length > 0) this.take('saved')
+    const [sealing, saved] = [this.peersThat('seals'), this.peersThat('saved')]
+    if (this.has('announced') && saved.some((peer) => sealing.includes(peer))) this.take('saved')
     const isFinal = this.has('saved') || (this.has('holds') && this.has('drained'))
-    this.take('holds', isFinal || this.peersThat('seals').length > 0)
+    this.take('holds', isFinal || sealing.length + saved.length > 0)
   }
 
   /** Whether a member is connected, and its last report said that it is ready. */
@@ -132,6 +137,20 @@ export class Readiness implements NodePart {
     return (this.#reportOf(peer) & HAS_COPY) !== 0
   }
 
+  /** Like `hasCopy`, but the replicas may be behind, as after a restart without a majority. */
+  hasAllShards(peer: NodeId): boolean {
+    return (this.#reportOf(peer) & (HAS_COPY | HAS_ALL_SHARDS)) !== 0
+  }
+
+  choosesRoles(peer: NodeId): boolean {
+    return (this.#reportOf(peer) & CHOOSES_ROLES) !== 0
+  }
+
+  /** Whether a connected peer has reported that it has manual roles. */
+  get meetsManualRoles(): boolean {
+    return [...this.#peers.values()].some((report) => (report & CAUGHT_UP) !== 0 && (report & CHOOSES_ROLES) === 0)
+  }
+
   /** Whether a connected peer has taken a step of a stop. Without a peer: whether this node has. */
   has(step: StopStep, peer?: NodeId): boolean {
     return (this.#reportOf(peer) & STEPS[step]) !== 0
@@ -160,6 +179,8 @@ export class Readiness implements NodePart {
     isReady,
     isCurrent,
     hasCopy = false,
+    hasAllShards = false,
+    choosesRoles = false,
     keepsData = false,
     isDiskFull = false,
     isBehind = false,
@@ -170,6 +191,8 @@ export class Readiness implements NodePart {
     if (isReady && !this.has('announced')) this.#report |= READY
     if (isCurrent) this.#report |= CAUGHT_UP
     if (hasCopy) this.#report |= HAS_COPY
+    if (hasAllShards) this.#report |= HAS_ALL_SHARDS
+    if (choosesRoles) this.#report |= CHOOSES_ROLES
     if (isDiskFull) this.#report |= DISK_FULL
     if (isBehind) this.#report |= BEHIND
     if (keepsData) this.#report |= KEEPS_DATA

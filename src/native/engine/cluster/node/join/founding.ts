@@ -3,7 +3,7 @@
 import { MEMBERS_LIMIT } from '../../../../../base/limit.ts'
 import type { Introduction as Whole } from '../../../wire/introduction.ts'
 import { listOf, type Member, type MemberList } from '../../../wire/member.ts'
-import { hasSeat, isKeeper } from '../../../wire/member-state.ts'
+import { isKeeper } from '../../../wire/member-state.ts'
 import { isEmptied, isListed, refusalOfCandidate, removalOf, sameMember, sameMembers } from '../../member/list.ts'
 
 /** The fields of a node's introduction (its first message to a peer) that matter for the members of a cluster. */
@@ -287,12 +287,11 @@ export class Founding {
   }
 
   /** Decides about a peer whose cluster exists, while this node has none. Undefined if this node is a member. */
-  #meetCluster({ self, isStalled, founders, members = listOf(founders) }: Introduction): Verdict | undefined {
+  #meetCluster({ self, isStray, founders, members = listOf(founders) }: Introduction): Verdict | undefined {
     const { node } = this.#self
     const namesake = members.members.find((member) => member.node === node)
     if (namesake !== undefined && sameMember(namesake, this.#self)) return
-    const isSeated = members.members.some((member) => sameMember(member, self) && hasSeat(member))
-    if (this.#settings.restores && isStalled && !isSeated) this.#strays.add(self.node)
+    if (this.#settings.restores && isStray) this.#strays.add(self.node)
     else this.#hasMetCluster ||= this.#settings.nodes > 0
     const removal = removalOf(members, node)
     if (removal !== undefined) return { type: 'stranger', reason: removal }

@@ -149,7 +149,12 @@ export class Introductions implements NodePart {
   }
 
   #introduce(node: NodeId): void {
-    this.#transport.introduce(node, { ...this.#own, isStalled: this.#isStalled || undefined })
+    const isStalled = this.#isStalled || undefined
+    this.#transport.introduce(node, {
+      ...this.#own,
+      isStalled,
+      isStray: (isStalled && this.#groups.hasNoShard) || undefined,
+    })
   }
 
   /** Whether this node has a cluster, and reaches no leader of its meta group. */

@@ -23,7 +23,7 @@ export type Outcome = 'waiting' | 'saved' | { readonly failure: string }
 
 const NO_TARGET = 'It has no `backup`: set that option, with `restore=automatic`'
 const NO_MAJORITY = 'It reaches no majority, which a backup needs'
-const LATE = 'The backup did not end in time: give the stop a longer `timeout`'
+const LATE = 'The backup did not end in time: check its target, and give `handleSignals` or `drain` a longer `timeout`'
 
 export class LastBackup {
   readonly #context: NodeContext

@@ -5,6 +5,7 @@
 
 import { META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
+import { lastBackupMs } from '../../../../../contract/model/backup.ts'
 import { STRICT_LEVEL } from '../../../../format/command/level.ts'
 import { majorityOf } from '../../../protocol/raft/quorum.ts'
 import { DEFAULT_COPIES, type ListedMember } from '../../../wire/member.ts'
@@ -18,6 +19,7 @@ import type { PaxosRegisters } from '../../paxos/registers.ts'
 import type { Leaders } from '../contact/leaders.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
+import { hasData } from '../serve/node-view.ts'
 import type { NodeContext } from '../shared/context.ts'
 import { LastBackup } from './last-backup.ts'
 
@@ -42,8 +44,6 @@ const GRACE_MS: Millis = 500
 const EARLY_MS: Millis = 1000
 /** When the node gives up its votes without successors. Some platforms kill it five seconds after their signal. */
 const VOTES_MS: Millis = 2000
-/** How long before its deadline the node stops waiting for others, and makes the last backup. */
-const BACKUP_MS: Millis = 5000
 /** How long the node still answers the writes that a peer with a full disk has passed on to it. */
 const DETOUR_MS: Millis = 500
 
@@ -93,15 +93,18 @@ export class OrderlyStop {
     const { readiness, groups } = this.#parts
     const now = clock.now()
     const hasDetours = groups.members.some((node) => readiness.standsAside(node))
-    const reserveMs = backups !== undefined && this.#lastBackup.isWanted ? Math.min(BACKUP_MS, (2 * timeoutMs) / 3) : 0
-    const since = now + (hasDetours ? Math.min(DETOUR_MS, timeoutMs / 2) : 0)
+    const reserveMs = backups !== undefined && this.#lastBackup.isWanted ? lastBackupMs(timeoutMs) : 0
+    this.announce(timeoutMs)
+    // Without a note in the list of members, only a moment's wait shows that the others stop too.
+    const heardAt =
+      reserveMs > 0 && groups.members.length > 1 && !this.#isSteered ? this.#announcedAt + GRACE_MS / 2 : 0
+    const since = Math.min(now + timeoutMs / 2, Math.max(heardAt, now + (hasDetours ? DETOUR_MS : 0)))
     const release = { since, backupAt: now + timeoutMs - reserveMs, deadline: now + timeoutMs }
     const look = (): void => {
       this.#isReleased ||= clock.now() >= since && this.#mayEnd(release)
       if (this.#isReleased) done()
       else scheduler.at(clock.now() + LOOK_MS, look)
     }
-    this.announce(timeoutMs)
     readiness.take('drained')
     backups?.halt()
     look()
@@ -139,12 +142,9 @@ export class OrderlyStop {
 
   /** Whether the members that stay lack the data of a shard that this node has. */
   get #hasOnlyCopy(): boolean {
-    const { groups } = this.#parts
-    const heirs = this.#heirs
+    const [heirs, parts] = [this.#heirs, { ...this.#parts, settings: this.#context.settings }]
     const isOnlyCopy = ({ id, core }: Group): boolean =>
-      id !== META_GROUP &&
-      !core.isNew &&
-      ![...groups.holders(id), ...core.configuration.incoming].some((node) => heirs.includes(node))
+      id !== META_GROUP && !core.isNew && !heirs.some((node) => hasData(parts, node, id))
     return this.#working.some(isOnlyCopy)
   }
 

@@ -63,27 +63,42 @@ export function downShardsOf(view: NodeView): readonly number[] {
 }
 
 /** Whether this node is to keep all data, and has not loaded it yet. */
-export function lacksCopy({ settings, groups, readiness }: NodeView): boolean {
-  const keepsAll = settings.choosesRoles === true && groups.level >= STANDBY_LEVEL && groups.isKeeper
-  return keepsAll && !readiness.hasCopy() && !groups.hasCopy
+export function lacksCopy(view: NodeView): boolean {
+  const { groups, readiness } = view
+  return hasStandbys(view) && groups.isKeeper && !readiness.hasCopy() && !groups.hasCopy
+}
+
+type Parts = Pick<NodeView, 'settings' | 'groups' | 'readiness'>
+
+/** While the nodes change from manual roles or from 0.4.0, they cannot count on stand-bys. */
+function hasStandbys({ settings, groups, readiness }: Parts): boolean {
+  return settings.choosesRoles === true && groups.level >= STANDBY_LEVEL && !readiness.meetsManualRoles
+}
+
+/** Whether another node has the data of a group. A report of its replicas also names stand-bys that died as they copied. */
+export function hasData(parts: Parts, node: NodeId, id: GroupId): boolean {
+  const { groups, readiness } = parts
+  if (groups.configurationOf(id)?.incoming.includes(node) === true || readiness.hasAllShards(node)) return true
+  return groups.holders(id).includes(node) && !(hasStandbys(parts) && readiness.choosesRoles(node))
 }
 
 /** Whether a platform must wait before it takes this node for a replacement of an older one. */
 export function awaitsCopy(view: NodeView): boolean {
   const { settings, groups } = view
-  if (groups.loaded < 1 || lacksCopy(view)) return true
+  const isCrowdedOut = settings.generation > 1 && view.disk.isFullAt(settings.node)
+  if (groups.loaded < 1 || (lacksCopy(view) && !isCrowdedOut)) return true
   if (!settings.choosesRoles || settings.generation > 1) return false
   const isAble = (node: NodeId): boolean => memberState(view, node) === 'up' && !view.disk.isFullAt(node)
   const { members, copies } = groups.memberList
   const staying = members.filter((member) => isFit(member, isAble))
-  if (groups.level >= STANDBY_LEVEL) {
+  if (hasStandbys(view)) {
     // A new node waits for all copies. If it is a spare, newer nodes must have taken its place as a stand-by.
     const { joinedIn: own = 0 } = members.find(({ node }) => node === settings.node) ?? {}
     const keepers = staying.filter(isKeeper)
     const isCopying = ({ node }: Member): boolean => node !== settings.node && !view.readiness.hasCopy(node as NodeId)
     return keepers.some(isCopying) || keepers.every(({ joinedIn = 0 }) => joinedIn < own)
   }
-  // Until an upgrade from 0.4.0 is over, the cluster has no stand-bys, and can only keep a second copy.
+  // Without stand-bys, the cluster can only keep a second copy.
   const isScarce = (id: GroupId): boolean =>
     groups.configurationOf(id) === undefined &&
     staying.filter(({ node }) => groups.holders(id).includes(node as NodeId)).length < Math.min(2, copies)
@@ -92,11 +107,10 @@ export function awaitsCopy(view: NodeView): boolean {
 
 /** Lists the members that are up, and have data of a group. */
 export function survivorsOf(view: NodeView, id: GroupId): readonly NodeId[] {
-  const { groups, readiness, settings } = view
-  const known = [...groups.holders(id), ...(groups.configurationOf(id)?.incoming ?? [])]
-  const hasData = (node: NodeId): boolean =>
-    node === settings.node ? groups.configurationOf(id) !== undefined : known.includes(node) || readiness.hasCopy(node)
-  return groups.members.filter((node) => memberState(view, node) !== 'down' && hasData(node))
+  const { groups, settings } = view
+  const isSurvivor = (node: NodeId): boolean =>
+    node === settings.node ? groups.configurationOf(id) !== undefined : hasData(view, node, id)
+  return groups.members.filter((node) => memberState(view, node) !== 'down' && isSurvivor(node))
 }
 
 /**

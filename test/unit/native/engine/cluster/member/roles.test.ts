@@ -126,7 +126,7 @@ test('only a stand-by with a whole copy takes a vote at once, and the voter keep
 })
 
 test('a spare copies nothing for a stand-by that may only restart', () => {
-  const cluster = { a: UP, b: UP, c: UP, d: { ...SPARE, joinedIn: 9 }, e: standby(2), f: standby(3) }
+  const cluster = { a: UP, b: UP, c: UP, d: { ...SPARE, joinedIn: 2 }, e: standby(2), f: standby(3) }
   expect(roles({ ...cluster, g: { ...standby(1), away: 29 } }, 'abcef')).toBe('abc efg')
   expect(roles({ ...cluster, g: { ...standby(1), away: 30 } }, 'abcef')).toBe('abc def')
 })
@@ -134,6 +134,25 @@ test('a spare copies nothing for a stand-by that may only restart', () => {
 test('a spare copies the data at once if a voter and all stand-bys are missing', () => {
   const away = (joinedIn: number) => ({ ...standby(joinedIn), away: 1 })
   expect(roles({ a: UP, b: UP, c: { away: 1 }, d: SPARE, e: away(1), f: away(2), g: away(3) }, 'ab')).toBe('abc defg')
+})
+
+test('a spare in a further zone gets its copy as a stand-by before it takes a vote', () => {
+  const [x, y] = [{ zone: 'x' }, { zone: 'y' }]
+  const cluster = {
+    a: x,
+    b: x,
+    c: x,
+    e: { ...standby(2), ...x },
+    f: { ...standby(3), ...x },
+    g: { ...standby(4), ...x },
+  }
+  expect(roles({ ...cluster, d: { ...SPARE, ...y } }, 'abcefg')).toBe('abc defg')
+  expect(roles({ ...cluster, d: { ...standby(1), ...y } }, 'abcdefg')).toBe('abd efg')
+})
+
+test('the newest member gets a copy, even if it was a spare for newer ones that are gone', () => {
+  const cluster = { a: UP, b: UP, c: UP, d: standby(1), e: standby(2), f: standby(3), g: { ...SPARE, joinedIn: 4 } }
+  expect(roles(cluster, 'abcdef')).toBe('abc defg')
 })
 
 test('a spare that is gone stays a member while it has a shard, a vote or registers', () => {
