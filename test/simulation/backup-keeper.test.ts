@@ -232,7 +232,7 @@ test('a restoration ends although its node is lost for good, and a new replica t
 
 test.each([
   ['a node with a full disk', 0],
-  ['a spare', 3],
+  ['a node that has taken its vote', 3],
 ])('%s makes a whole backup', async (_, at) => {
   const [scene, archive] = [await begin(5, { diskBytes: 2 ** 21 }, true), new MemoryArchive()]
   const [full, other] = scene.cluster.nodes as [NodeId, NodeId]
@@ -243,7 +243,7 @@ test.each([
   const value = 'x'.repeat(20_000)
   await write(scene, value)
   await scene.settled(scene.application([other]).troupe.map(notes).set('key', value))
-  expect(scene.cluster.status(other)?.members).toMatchObject([{ isDiskFull: true }, {}, {}, { role: 'spare' }])
+  expect(scene.cluster.status(other)?.members).toMatchObject([{ isDiskFull: true, role: 'standby' }, {}, {}, {}])
   startKeeper(scene, archive, { at })
   await scene.pass(5000)
   const next = await successor(archive)

@@ -148,7 +148,9 @@ describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
     await scene.settled(troupe.cluster.changeMoves({ action: 'pause' }))
     await stop(N1)
     expect(await stop(N2)).toBeLessThan(3000)
-    expect(scene.events.flatMap((event) => (event.type === 'stop' ? event.step : []))).toEqual(['copies', 'votes'])
+    const steps = scene.events.flatMap((event) => (event.type === 'stop' ? event.step : []))
+    // Stand-bys take the votes, so these nodes need no further step.
+    expect(steps).toEqual(roles === 'manual' ? ['copies', 'votes'] : [])
     expect(await problems()).toEqual([])
     await scene.settled(troupe.cluster.changeMoves({ action: 'resume' }))
     await rest()
@@ -222,6 +224,7 @@ test('stand-bys get the votes while moves are paused', async () => {
   await scene.pass(5000)
   await scene.settled(troupe.cluster.changeMoves({ action: 'pause' }))
   expect(await stop(N1, N2, N3)).toBeLessThan(3000)
+  await scene.pass(200)
   expect(await problems()).toEqual([])
 })
 

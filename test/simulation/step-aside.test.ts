@@ -264,14 +264,12 @@ test('a node that stands aside stops in order without waiting for room', async (
   expect(scene.now - start).toBeLessThan(3000)
 })
 
-test('a spare takes the place of a node that stays full, so that the cluster outlasts a further failure', async () => {
+test('a stand-by takes the vote of a node that stays full, so that the cluster outlasts a further failure', async () => {
   const { scene, troupe, fleet, full, second, disk } = await begin({ spares: 1 })
   disk.crowd()
   await write(scene, troupe, 20)
-  await scene.pass(20_000)
-  expect(memberOf(scene, full)?.role).toBeUndefined()
-  await scene.pass(20_000)
-  expect(memberOf(scene, full)?.role).toBe('spare')
+  await scene.pass(5000)
+  expect(memberOf(scene, full)?.role).toBe('standby')
   fleet.kill(second)
   await scene.pass(3000)
   await write(scene, troupe, 5)

@@ -137,6 +137,11 @@ export class Readiness implements NodePart {
     return (this.#reportOf(peer) & HAS_COPY) !== 0
   }
 
+  reportCopy(): void {
+    this.#report |= HAS_COPY
+    for (const peer of this.#peers.keys()) this.#tell(peer)
+  }
+
   /** Like `hasCopy`, but the replicas may be behind, as after a restart without a majority. */
   hasAllShards(peer: NodeId): boolean {
     return (this.#reportOf(peer) & (HAS_COPY | HAS_ALL_SHARDS)) !== 0

@@ -65,7 +65,10 @@ export function downShardsOf(view: NodeView): readonly number[] {
 /** Whether this node is to keep all data, and has not loaded it yet. */
 export function lacksCopy(view: NodeView): boolean {
   const { groups, readiness } = view
-  return hasStandbys(view) && groups.isKeeper && !readiness.hasCopy() && !groups.hasCopy
+  if (!hasStandbys(view) || !groups.isKeeper || readiness.hasCopy()) return false
+  // The peers must know of the copy before the platform does, and stops one of them.
+  if (groups.hasCopy) readiness.reportCopy()
+  return !readiness.hasCopy()
 }
 
 type Parts = Pick<NodeView, 'settings' | 'groups' | 'readiness'>
