@@ -199,12 +199,16 @@ describe('a process', () => {
       const jobs = node.queue(troupe.defineQueue('jobs'))
       const signalled = once(process, 'SIGTERM')
       await jobs.sendAll([1, 2])
-      const worker = jobs.work(async ({ value }) => {
+      jobs.work(async ({ value }) => {
         console.log('begun ' + value)
         await signalled
         process.emit('SIGTERM', 'SIGTERM')
       })
-      handleSignals(node, { before: () => worker.ended.then(async () => console.log('waiting ' + (await jobs.stats()).waiting)) })
+      const before = async () => {
+        await new Promise((done) => setTimeout(done, 300))
+        console.log('waiting ' + (await jobs.stats()).waiting)
+      }
+      handleSignals(node, { before })
       setInterval(() => {}, 1000)`
     const { process: child, line, ended } = run(program)
     expect(await line()).toBe('begun 1')

@@ -30,8 +30,10 @@ export interface SchemaMismatch {
 
 /** A component that works in the background until the Troupe drains or closes. */
 export interface Working {
-  /** Whether it takes the application's own messages, and not those of entities and workflows. Default: false. */
-  readonly takesJobs?: boolean
+  /** Takes no more of the application's own messages, unless a call of this program waits for its queue. */
+  refuseJobs?(isRequested: (queue: string) => boolean): void
+  /** Takes messages again if it works on this queue. */
+  resume?(queue: string): void
   drain(options: { readonly timeout: Millis }): Promise<unknown>
   close(): Promise<void>
 }
@@ -60,6 +62,8 @@ export interface MessageParts extends TimePorts {
   readonly ending: AbortSignal
   /** The workers that have not ended. The Troupe drains and closes them together with itself. */
   readonly workers: Set<Working>
+  /** Notes that a call waits for a job of a queue, until the returned function is called. */
+  readonly requesting?: ((queue: string) => () => void) | undefined
   /** The messages that do not fit a schema of this process, by queue and id. */
   readonly mismatches: Map<string, SchemaMismatch>
   /** The messages and records with a key that wait for a schema, or for earlier ones. */

@@ -44,7 +44,9 @@ export class Ending {
   readonly #closing = new AbortController()
   readonly #ports: EndingPorts
   readonly #running: () => Running
-  readonly #draining = new Map<Working, Promise<unknown>>()
+  /** How many calls of `request` wait for each queue. */
+  readonly #requests = new Map<string, number>()
+  #refusesJobs = false
   #drained: Promise<void> | undefined
   #closed: Promise<void> | undefined
 
@@ -63,14 +65,21 @@ export class Ending {
     return this.#closing.signal
   }
 
-  /** Drains the application's workers. Entities and workflows go on, because requests that still run may need them. */
-  refuseJobs(timeout: Millis): void {
-    for (const worker of this.workers) if (worker.takesJobs === true) this.#drainOnce(worker, timeout)
+  /** Lets workers take no more jobs. Requests that still run may need entities, workflows, and the queues that they ask. */
+  refuseJobs(): void {
+    this.#refusesJobs = true
+    for (const worker of this.workers) worker.refuseJobs?.((queue) => this.#requests.has(queue))
   }
 
-  #drainOnce(worker: Working, timeout: Millis): void {
-    if (this.#draining.has(worker)) return
-    this.#draining.set(worker, Promise.allSettled([worker.drain({ timeout: Math.min(timeout, LONGEST_MS) })]))
+  /** Notes that a call waits for a job of this queue, until the returned function is called. */
+  readonly requesting = (queue: string): (() => void) => {
+    this.#requests.set(queue, (this.#requests.get(queue) ?? 0) + 1)
+    if (this.#refusesJobs) for (const worker of this.workers) worker.resume?.(queue)
+    return () => {
+      const left = (this.#requests.get(queue) ?? 1) - 1
+      if (left === 0) this.#requests.delete(queue)
+      else this.#requests.set(queue, left)
+    }
   }
 
   async drain(timeout: Millis): Promise<void> {
@@ -111,15 +120,12 @@ export class Ending {
     this.#ports.announceStop?.(timeout)
     const end = clock.now() + timeout
     const left = (): Millis => Math.max(0, end - clock.now())
-    const begun = this.#draining.size
-    for (const worker of this.workers) this.#drainOnce(worker, timeout)
+    const drains = [...this.workers].map((worker) => worker.drain({ timeout: Math.min(timeout, LONGEST_MS) }))
     this.end(closing())
-    const all = [...this.#draining.values()]
-    const reserveMs = await this.#reserveOf(Promise.all(all), timeout)
+    const handled = Promise.allSettled(drains)
+    const reserveMs = drain === undefined || drains.length === 0 ? 0 : await this.#reserveOf(handled, timeout)
     const spare = (): Millis => Math.max(0, left() - reserveMs)
-    if (reserveMs === 0) await Promise.all(all.slice(begun))
-    // Workers that have begun earlier may have got a longer time.
-    if (reserveMs === 0 && begun > 0) await waitAtMost(this.#ports, left(), Promise.all(all))
+    if (reserveMs === 0) await handled
     const { actors } = this.#running()
     if (actors !== undefined) await stopActors(actors.program, spare())
     await waitAtMost(this.#ports, spare(), Promise.all([this.#ports.unfinished.settled(), driver.settled()]))
@@ -128,7 +134,6 @@ export class Ending {
 
   /** Returns the time that a last backup needs, if handlers still run when only this time is left. */
   async #reserveOf(handled: Promise<unknown>, timeout: Millis): Promise<Millis> {
-    if (this.#ports.drain === undefined || this.#draining.size === 0) return 0
     const reserveMs = lastBackupMs(timeout)
     let isHandled = false
     await waitAtMost(

@@ -164,6 +164,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       sends: new WriteQueues(),
       ending: this.signal,
       workers: this.#ending.workers,
+      requesting: this.#ending.requesting,
       mismatches: new Map(),
       problems: new WorkerProblems(parts.clock),
       engineOfQueue: parts.driver.engineOfQueue,
@@ -185,7 +186,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       retire: (timeout) => {
         // A platform starts the next replica during the notice. That one must not count on this node.
         parts.announceStop?.(timeout ?? Number.POSITIVE_INFINITY)
-        if (timeout !== undefined) this.#ending.refuseJobs(timeout)
+        if (timeout !== undefined) this.#ending.refuseJobs()
         return parts.retire?.() ?? false
       },
     })

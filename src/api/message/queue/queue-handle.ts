@@ -192,6 +192,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     const { timeout = DEFAULT_TIMEOUT_MS, signal, headers } = options
     const deadline = clock.now() + timeout
     const { id } = await this.send(value, { ...options, timeout, headers: { ...headers, [REQUEST_HEADER]: '1' } })
+    const answered = this.#parts.requesting?.(this.#definition.name)
     try {
       const left = Math.max(1, deadline - clock.now())
       return await this.#valid(id, await this.#result(flows, id, { timeout: left, ...(signal && { signal }) }))
@@ -206,6 +207,8 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
         `message ${id} was sent, but its result is not known yet (${why}): call queue.result('${id}')`,
         { details: { message: id, operationId: SENT_OPERATION }, cause: error },
       )
+    } finally {
+      answered?.()
     }
   }
 

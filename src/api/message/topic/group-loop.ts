@@ -39,8 +39,8 @@ export class GroupLoop<Value> implements AsyncIterator<TopicBatch<Value>>, Worki
     return { done: true, value: undefined }
   }
 
-  get takesJobs(): boolean {
-    return true
+  refuseJobs(): void {
+    this.#draining.abort()
   }
 
   async drain({ timeout }: { readonly timeout: Millis }): Promise<void> {

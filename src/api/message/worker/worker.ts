@@ -80,6 +80,10 @@ export class QueueWorker<Value, Input> implements Worker {
   #surplus: Timer | undefined
   readonly #ending = new AbortController()
   readonly #draining = new AbortController()
+  /** Aborts when the present stream is to deliver no more messages. */
+  #intake = new AbortController()
+  /** The earlier streams, which stay open for the messages that they have delivered. */
+  readonly #spent: PolledIterator<Delivery>[] = []
   /** One timer for all leases, because most messages are done long before their lease is extended. */
   #renewal: Timer | undefined
   #renewalAt: Millis = Number.POSITIVE_INFINITY
@@ -141,8 +145,22 @@ export class QueueWorker<Value, Input> implements Worker {
     }
   }
 
-  get takesJobs(): boolean {
-    return !this.#definition.name.startsWith('troupe/')
+  refuseJobs(isRequested: (queue: string) => boolean): void {
+    const { name } = this.#definition
+    if (name.startsWith('troupe/') || isRequested(name)) return
+    this.#intake.abort()
+    for (const { delivered } of this.#waiting.splice(0)) void this.#release(delivered)
+  }
+
+  resume(queue: string): void {
+    if (queue !== this.#definition.name || !this.#intake.signal.aborted || this.#draining.signal.aborted) return
+    this.#intake = new AbortController()
+    this.#spent.push(this.#deliveries)
+    // The caller's request fails by itself if this worker cannot read.
+    void outside(this.#parts, async () => {
+      this.#deliveries = this.#consume()
+      await this.#pull()
+    }).catch(() => {})
   }
 
   async drain(options: { readonly timeout?: Duration } = NO_OPTIONS): Promise<DrainResult> {
@@ -155,6 +173,7 @@ export class QueueWorker<Value, Input> implements Worker {
 
   async #drain(timeout: Millis): Promise<DrainResult> {
     this.#draining.abort()
+    this.#intake.abort()
     this.#finished = 0
     this.#released = 0
     const ends: Promise<void>[] = this.#waiting.splice(0).map(({ delivered }) => this.#release(delivered))
@@ -178,6 +197,7 @@ export class QueueWorker<Value, Input> implements Worker {
   async #close(): Promise<void> {
     this.#parts.workers.delete(this)
     this.#draining.abort()
+    this.#intake.abort()
     if (!this.#ending.signal.aborted) this.#ending.abort(new Error('the worker has ended'))
     this.#renewal?.cancel()
     this.#gathering?.cancel()
@@ -185,6 +205,7 @@ export class QueueWorker<Value, Input> implements Worker {
     this.#waiting.length = 0
     for (const run of this.#running) run.end(this.#ending.signal.reason)
     this.#idle?.()
+    for (const spent of this.#spent) await spent.return?.()
     await this.#deliveries.return?.()
   }
 
@@ -196,7 +217,7 @@ export class QueueWorker<Value, Input> implements Worker {
     const { name, rules } = this.#definition
     const { consumer = this.#parts.program?.name ?? 'worker' } = this.#options
     const credit = this.#concurrency * this.#size + this.#prefetch
-    const options = { consumer, credit, begins: true, draining: this.#draining.signal }
+    const options = { consumer, credit, begins: true, draining: this.#intake.signal }
     const consume = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume({ name, rules }, options)
     // A worker outlasts any denial, because no caller would learn of its end.
     const record = (): AsyncIterable<Delivery> => this.#parts.histories().record(this.#definition, consumer, consume)
@@ -225,8 +246,8 @@ export class QueueWorker<Value, Input> implements Worker {
   }
 
   async #pull(): Promise<void> {
+    const deliveries = this.#deliveries
     for (;;) {
-      const deliveries = this.#deliveries
       const { done, value } = await deliveries.next()
       if (done === true) return
       for (let next: Delivery | undefined = value; next !== undefined; next = deliveries.poll?.()) this.#take(next)
@@ -243,7 +264,7 @@ export class QueueWorker<Value, Input> implements Worker {
   }
 
   #take(delivered: Delivery): void {
-    if (this.#draining.signal.aborted) {
+    if (this.#intake.signal.aborted) {
       void this.#release(delivered)
       return
     }
