@@ -139,7 +139,7 @@ export const LARGEST_SLOT_BYTES = 16_384
 export const SLOT_BYTES: readonly number[] = makeSlotSizes()
 /** The size class of a value, indexed by its length in grains, rounded up. */
 const CLASSES: Uint8Array = makeClasses()
-/** For each size class, a view of one buffer with the length of a slot. It holds nothing between two calls. */
+/** For each size class, a view of one buffer with the length of a slot. Its user clears what an earlier value has left. */
 const STAGES: readonly Uint8Array[] = makeStages()
 
 export function classOf(length: number): number {

@@ -121,14 +121,14 @@ export class ValueArena {
     const stage = stageOf(length)
     copySpan(head, stage ?? bytes, 0)
     copySpan(rest, stage ?? bytes, headBytes)
-    if (stage !== undefined) bytes.set(stage, this.startOf(address))
+    if (stage !== undefined) bytes.set(stage.fill(0, length), this.startOf(address))
     return address
   }
 
   /** Writes a value that was just allocated, or that `fits`. */
   write(address: Address, value: Uint8Array): void {
     const stage = stageOf(value.length)
-    stage?.set(value)
+    stage?.fill(0, value.length).set(value)
     copyBytes(stage ?? value, this.bytesAt(address), this.startOf(address))
   }
 

@@ -261,3 +261,9 @@ test('an arena that fills and empties again and again reuses its slabs, and keep
   cycle(2000)
   expect(cold.spare.size).toBe(4 * 2 ** 20)
 })
+
+test('the rest of a slot has no bytes of a value that another arena has stored', () => {
+  new ValueArena().put(new Uint8Array(9000).fill(7))
+  const arena = new ValueArena()
+  expect(arena.bytesAt(arena.put(new Uint8Array(8500))).includes(7)).toBe(false)
+})
