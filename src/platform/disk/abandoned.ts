@@ -6,7 +6,7 @@ import { join } from 'node:path'
 
 const MARK = 'abandon'
 /** The files of a node. The directory may also have those of the application. */
-const OWN = /^((charter|directory|identity)(\..+)?|head|reach|started|(blocks|log|pieces|reserve|snapshot)-\d.*)$/
+const OWN = /^(charter\b.*|(directory|identity)(\..+)?|head|reach|started|(blocks|log|pieces|reserve|snapshot)-\d.*)$/
 
 export function markAbandoned(directory: string): Promise<void> {
   return writeFile(join(directory, MARK), '', { mode: 0o600 })

@@ -4,7 +4,6 @@ import { ByteReader } from '../../../../../base/binary/bytes.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import type { Acceptance, MemberStatus } from '../../../../../contract/model/status.ts'
-import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
 import { servingGroups } from '../../../../format/sharding/shard-map.ts'
 import { ONLY_WHEN_CUT_OFF } from '../../../../format/wire/request.ts'
 import { type Member, mutedOf, votersAmong } from '../../../wire/member.ts'
@@ -12,6 +11,7 @@ import { isKeeper } from '../../../wire/member-state.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import { isFit } from '../../member/roles.ts'
+import { hasData, hasStandbys } from '../contact/copies.ts'
 import type { Leaders } from '../contact/leaders.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
@@ -69,20 +69,6 @@ export function lacksCopy(view: NodeView): boolean {
   // The peers must know of the copy before the platform does, and stops one of them.
   if (groups.hasCopy) readiness.reportCopy()
   return !readiness.hasCopy()
-}
-
-type Parts = Pick<NodeView, 'settings' | 'groups' | 'readiness'>
-
-/** While the nodes change from manual roles or from 0.4.0, they cannot count on stand-bys. */
-function hasStandbys({ settings, groups, readiness }: Parts): boolean {
-  return settings.choosesRoles === true && groups.level >= STANDBY_LEVEL && !readiness.meetsManualRoles
-}
-
-/** Whether another node has the data of a group. A report of its replicas also names stand-bys that died as they copied. */
-export function hasData(parts: Parts, node: NodeId, id: GroupId): boolean {
-  const { groups, readiness } = parts
-  if (groups.configurationOf(id)?.incoming.includes(node) === true || readiness.hasAllShards(node)) return true
-  return groups.holders(id).includes(node) && !(hasStandbys(parts) && readiness.choosesRoles(node))
 }
 
 /** Whether a platform must wait before it takes this node for a replacement of an older one. */

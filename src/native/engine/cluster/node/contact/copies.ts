@@ -1,0 +1,25 @@
+/** Knows which other nodes have the data of a group. */
+
+import type { GroupId, NodeId } from '../../../../../base/identity.ts'
+import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
+import type { Groups } from '../../group/groups.ts'
+import type { NodeSettings } from '../shared/settings.ts'
+import type { Readiness } from './readiness.ts'
+
+interface Parts {
+  readonly settings: NodeSettings
+  readonly groups: Groups
+  readonly readiness: Readiness
+}
+
+/** While the nodes change from manual roles or from 0.4.0, they cannot count on stand-bys. */
+export function hasStandbys({ settings, groups, readiness }: Parts): boolean {
+  return settings.choosesRoles === true && groups.level >= STANDBY_LEVEL && !readiness.meetsManualRoles
+}
+
+/** Whether another node has the data of a group. A report of its replicas also names stand-bys that died as they copied. */
+export function hasData(parts: Parts, node: NodeId, id: GroupId): boolean {
+  const { groups, readiness } = parts
+  if (groups.configurationOf(id)?.incoming.includes(node) === true || readiness.hasAllShards(node)) return true
+  return groups.holders(id).includes(node) && !(hasStandbys(parts) && readiness.choosesRoles(node))
+}
