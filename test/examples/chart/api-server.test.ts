@@ -96,6 +96,8 @@ describe.skipIf(!hasPrograms)('the chart on an API server of Kubernetes', () => 
     ['without', 'replicas=5'],
   ])('upgrades with an autoscaler keep the pods of a release that began %s one', async (name, first) => {
     await install(name, [first])
+    // The autoscaler raises the one default pod to its minimum, and must not do so after the next line.
+    await expect.poll(() => plane.call(setOf(name))).not.toMatchObject({ spec: { replicas: 1 } })
     await plane.call(`${setOf(name)}/scale`, 'PUT', { metadata: { name }, spec: { replicas: 5 } })
     for (const image of ['image=shop:2', 'image=shop:3']) {
       await install(name, ['autoscaling.enabled=true', image])
