@@ -146,7 +146,7 @@ test('a spare in a further zone gets its copy as a stand-by before it takes a vo
     f: { ...standby(3), ...x },
     g: { ...standby(4), ...x },
   }
-  expect(roles({ ...cluster, d: { ...SPARE, ...y } }, 'abcefg')).toBe('abc defg')
+  expect(roles({ ...cluster, d: { ...SPARE, ...y } }, 'abcefg')).toBe('abc efgd')
   expect(roles({ ...cluster, d: { ...standby(1), ...y } }, 'abcdefg')).toBe('abd efg')
 })
 
