@@ -51,7 +51,7 @@ test(
   'three nodes can be upgraded one by one under load, and downgraded until all have the new version, without a lost write or a failed call',
   staged(async (stage) => {
     const [cluster, restart] = await startEarlier(stage)
-    const { open } = await importEarlier<typeof import('../../src/entry/index.ts')>('index.js')
+    const { open } = await importEarlier<typeof import('../../src/entry/index.ts')>('entry/index.js', 'index.js')
     await using earlier = await open({ connect: cluster.addresses })
     const client = await cluster.client()
     const half = { workers: FULL_LOAD.workers / 2, writesPerSecond: FULL_LOAD.writesPerSecond / 2 }
@@ -80,7 +80,7 @@ test(
   'a cluster with nodes of both versions passes the conformance suite of the earlier version',
   staged(async (stage) => {
     const [cluster, restart] = await startEarlier(stage)
-    const exported = await importEarlier<Record<string, readonly EarlierCase[]>>('driver.js')
+    const exported = await importEarlier<Record<string, readonly EarlierCase[]>>('entry/driver.js', 'driver.js')
     const cases = Object.entries(exported).flatMap(([name, suite]) => (/conformance$/i.test(name) ? suite : []))
     const connect = await connector(cluster)
     for (const upgraded of ['n1', 'n2']) {
