@@ -93,6 +93,51 @@ test('the followers replace a leader whose link is too thin for its writes, so t
   expect(scene.now - began).toBeLessThan(15)
 })
 
+test('a leader hands over if its link is thin, although its writes do not fill it', async () => {
+  const thin = await begin({ shards: 2 })
+  for (const peer of others(thin)) scene.cluster.network.slowDown(thin, peer, 100)
+  await writeFor(others(thin)[0], 15_000)
+  expect(leaders()).not.toContain(thin)
+  expect(problemsAt(others(thin)[0])).toEqual([expect.stringMatching(`^SLOW_NODE ${thin} `)])
+  for (const peer of others(thin)) scene.cluster.network.slowDown(thin, peer, undefined)
+  await scene.pass(12_000)
+  expect(problemsAt(thin)).toEqual([])
+})
+
+test('no node is slow if all links are equally thin', async () => {
+  await begin({ shards: 2 })
+  for (const node of scene.cluster.nodes) for (const peer of others(node)) scene.cluster.network.slowDown(node, peer, 30)
+  await writeFor(scene.leader, 20_000)
+  expect(scene.events.filter(({ type }) => type === 'slow')).toEqual([])
+})
+
+test('a leader hands over if it waits for its processor in periods of a tenth of a second', async () => {
+  const starved = await begin({ shards: 2 })
+  for (let period = 0; period < 150; period++) {
+    scene.cluster.roster.site(starved).computer.spin(90)
+    await scene.pass(93)
+  }
+  expect(leaders()).not.toContain(starved)
+})
+
+test('a node is slow once it has been cut off twice, but not after one outage', async () => {
+  const [node] = others(await begin({ shards: 2 }))
+  const isSlow = () => scene.events.some(({ type }) => type === 'slow')
+  const { network } = scene.cluster
+  const found: boolean[] = []
+  for (const _ of [1, 2]) {
+    for (const isCut of [true, false]) {
+      for (const peer of others(node)) for (const [from, to] of [[node, peer], [peer, node]] as const) network.impair(from, to, { isCut })
+      await scene.pass(isCut ? 3000 : 6000)
+    }
+    found.push(isSlow())
+  }
+  expect(found).toEqual([false, true])
+  expect(problemsAt(scene.leader)).toEqual([expect.stringMatching(`^SLOW_NODE ${node} `)])
+  await scene.pass(12_000)
+  expect(problemsAt(scene.leader)).toEqual([])
+})
+
 test('the leaders stay if all round trips exceed the election timeout', async () => {
   await begin({ shards: 2 })
   const before = terms()

@@ -48,7 +48,7 @@ import { foundersOf } from './founders.ts'
 import { cacheScale, MemoryGuard, memoryLimit } from './memory-guard.ts'
 import { MeteredLog } from './metered-log.ts'
 import { nodeAnswers } from './node-answers.ts'
-import { workClock } from './work-clock.ts'
+import { ranMs, workClock } from './work-clock.ts'
 
 const NO_DATA_DIR =
   'this member of a cluster keeps everything in memory: after it stops it cannot rejoin, and the cluster is lost ' +
@@ -206,6 +206,7 @@ export class InlineEngine implements Engine {
       random: new SeededRandom(randomSeed()),
       network: splitNetwork,
       workedMs: workClock(storage),
+      ranMs,
       unanswered: () => network.unanswered,
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,

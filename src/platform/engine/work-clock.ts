@@ -31,6 +31,12 @@ export function workClock({ syncs, cold }: DiskTimes, runnableMs: () => Millis =
   }
 }
 
+/** How long all threads of this process have run. */
+export function ranMs(): Millis {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1000
+}
+
 /** How long this thread has run, or waited for a processor; NaN unless Linux tells it. */
 function readRunnableMs(): Millis {
   try {

@@ -53,7 +53,7 @@ const CASES: readonly GrayCase[] = [
     },
   },
   {
-    fault: 'a thin link',
+    fault: 'a thin link of a returning node',
     async harm(hosts, leader, follower) {
       await hosts.replica(follower).end('SIGKILL')
       hosts.replica(leader).kill('SIGINT')
@@ -62,6 +62,13 @@ const CASES: readonly GrayCase[] = [
       await hosts.narrow(follower, 8)
       hosts.start(follower)
       return { culprits: [follower], failing: [] }
+    },
+  },
+  {
+    fault: 'a thin link of the leader',
+    async harm(hosts, leader) {
+      await hosts.narrow(leader, 0.5)
+      return { culprits: [leader] }
     },
   },
   {
@@ -105,18 +112,18 @@ const CASES: readonly GrayCase[] = [
       return { culprits: [leader] }
     },
   },
-  {
-    fault: 'a starved processor',
-    harm(hosts, leader) {
+  ...[100, 400].map((periodMs) => ({
+    fault: `a starved processor that runs every ${periodMs} ms`,
+    harm(hosts: Hosts, leader: string) {
       hosts.repeat(async () => {
         hosts.replica(leader).kill('SIGSTOP')
-        await sleep(380)
+        await sleep(0.95 * periodMs)
         hosts.replica(leader).kill('SIGCONT')
-        await sleep(20)
+        await sleep(0.05 * periodMs)
       })
       return { culprits: [leader] }
     },
-  },
+  })),
 ]
 
 async function begin(options: HostOptions): Promise<Hosts> {

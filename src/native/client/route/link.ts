@@ -179,9 +179,9 @@ export class Link implements Carrier {
     this.#checkLater()
   }
 
-  /** Orders the links for traffic that any node can carry: a slow node is worse than a well one, and a silent one is worst. */
+  /** Orders the links for traffic that any node can carry: well, slow, without a majority, and silent. */
   get handicap(): number {
-    return this.isSilent ? 2 : Number(this.isSlow)
+    return this.isSilent ? 3 : this.down.length > 0 ? 2 : Number(this.isSlow)
   }
 
   get isOpen(): boolean {

@@ -38,6 +38,7 @@ type Ping = (options: CallOptions) => Promise<void>
 export function pingOf(router: Router, hasNode: boolean, pingRegisters: Ping): Ping {
   let isStarting = hasNode
   return async (options) => {
+    const wasAway = router.own?.isAway
     let status = await askStatus(router, options)
     const brief = { ...options, timeout: Math.min(READ_MS, options.timeout ?? READ_MS) }
     if (status.accepts?.strong !== 'all' || !status.accepts.eventual) {
@@ -46,8 +47,10 @@ export function pingOf(router: Router, hasNode: boolean, pingRegisters: Ping): P
     }
     if (status.accepts?.paxos === false) await pingRegisters(brief)
     // While the program uses other nodes, the status is theirs.
-    if (router.own?.isAway === true) status = { ...status, awaitsCopy: !router.own.hasData, isCopying: false }
-    else router.own?.checkDisk()
+    const { own } = router
+    if (own !== undefined && (own.isAway || wasAway === true))
+      status = { ...status, awaitsCopy: !own.hasData, isCopying: false }
+    else own?.checkDisk()
     if (isStarting ? status.awaitsCopy : hasNode && status.isCopying) throw new TroupeError('OVERLOADED', COPYING)
     isStarting = false
   }

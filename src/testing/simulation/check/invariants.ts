@@ -76,8 +76,6 @@ export class Invariants {
   readonly #twins = new Map<NodeId, readonly NodeId[]>()
   /** Whether a check runs. It may read the disk of a node, which is no step of that node. */
   isChecking = false
-  /** Whether states are compared and loaded from snapshots during the run. That takes a third of its time. */
-  readsStates = true
   /** A violation that was found in the middle of an event. */
   #broken: string | undefined
 
@@ -271,7 +269,7 @@ export class Invariants {
     if (before === undefined || before.role !== role || before.term !== term || commit % CHECK_EVERY === 0) core.check()
     if (before === undefined) {
       checkMemory(inspected, group)
-      if (this.readsStates) this.#shadow(id, group)
+      this.#shadow(id, group)
     } else checkProgress(inspected, group, before)
     if (before === undefined || last.index !== before.lastIndex || last.term !== before.lastTerm) ledger.ends(replica)
     if (role === 'leader' && (before?.role !== 'leader' || before.term !== term)) this.#leads(ledger, replica)
@@ -321,7 +319,7 @@ export class Invariants {
       throw new Violation(`${id} applied ${applied.index} of group ${group.id}, committed is ${decided}`)
     }
     const isDue = Math.floor(applied.index / DIGEST_EVERY) > Math.floor((before?.applied ?? 0) / DIGEST_EVERY)
-    if (isDue && this.readsStates && !this.#isUnreadable(id, group) && !this.#hasLostValues(id, group))
+    if (isDue && !this.#isUnreadable(id, group) && !this.#hasLostValues(id, group))
       this.#ledger(group.id).digests(id, applied.index, group.machine.digest())
   }
 

@@ -196,11 +196,6 @@ export class SimulatedCluster implements Victim {
     return this.#invariants.hasHiddenDamage
   }
 
-  /** @internal Leaves the comparison of states to `checkDigests`, and tests no snapshots. */
-  spareStates(): void {
-    this.#invariants.readsStates = false
-  }
-
   /** Compares the states of all running replicas. */
   checkDigests(): void {
     this.#guard(() => this.#invariants.checkDigests())

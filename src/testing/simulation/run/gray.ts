@@ -105,7 +105,6 @@ class GrayRun {
     cluster.balance = undefined
     cluster.settings = { windowBytes: undefined }
     cluster.leavesOwnNodes = true
-    cluster.spareStates()
     cluster.start()
     await cluster.run(2000)
     this.#callers = [...nodes.map((node) => this.#open(`on-${node}`, [node])), this.#open('client', nodes)]

@@ -5,6 +5,7 @@ import type { NameProblem } from '../../../api/data/map/namesakes.ts'
 import type { NodeReport } from '../../../api/runtime/nodes.ts'
 import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.ts'
 import type { MovePlan } from '../../../contract/model/moves.ts'
 import { isServing } from '../../../contract/model/status.ts'
@@ -18,6 +19,8 @@ import { slowNodesOf } from './slow.ts'
 /** The answers of a cluster to the questions about its state. Answers that did not come are undefined. */
 export interface Observation {
   readonly status: ClusterStatus
+  /** The time of the observer when the status came. */
+  readonly now?: WallMillis
   readonly nodes: readonly NodeReport[]
   /** The nodes that answer this program, although the node that gave the status does not reach them. */
   readonly reachable: ReadonlySet<string>
@@ -38,6 +41,7 @@ export interface Observation {
 
 const SLOW_SYNC_MS = 100
 const SLOW_LOOP_MS = 250
+const CATCH_UP_MS = 15_000
 /** The least part of a disk that should be free. */
 const LEAST_FREE = 0.05
 const MOST_MEMORY = 0.85
@@ -60,8 +64,9 @@ export function diagnose(observation: Observation): readonly Found[] {
   const slow = slowNodesOf(observation.status)
   const broken = brokenLinks(observation).filter((link) => !link.some((node) => slow.includes(node)))
   const found = [
-    ...partitions(broken),
+    ...partitions(broken, observation.status),
     ...silences(observation),
+    ...laggards(observation),
     ...disks(observation),
     ...damages(observation),
     ...clocks(observation),
@@ -101,7 +106,7 @@ function brokenLinks({ status, nodes, reachable }: Observation): readonly Link[]
   const reporters = [...reports.keys()]
   const running = status.members
     .map(({ node }) => node)
-    .filter((node) => reports.has(node) || reporters.some((by) => reaches(by, node)))
+    .filter((node) => reports.has(node) || reachable.has(node) || reporters.some((by) => reaches(by, node)))
   return [
     ...Array.from(reachable, (node): Link => [status.answeredBy ?? 'another node', node]),
     ...reporters.flatMap((node) =>
@@ -122,8 +127,17 @@ function silences({ status, nodes }: Observation): readonly Found[] {
     .map(({ node }) => error('NODE_SILENT', `${node} is connected, but has not reported its state in time. ${remedy}`))
 }
 
+/** Finds the nodes that need long to catch up after their start. */
+function laggards({ status, nodes, now = 0 }: Observation): readonly Found[] {
+  const remedy = 'If this lasts, check its network and its disk.'
+  return nodes
+    .filter(({ node }) => status.members.some((each) => each.node === node && each.state === 'starting'))
+    .filter(({ facts, clockAheadMs }) => facts !== undefined && now + clockAheadMs - facts.startedAt >= CATCH_UP_MS)
+    .map(({ node }) => warning('NODE_BEHIND', `${node} is still catching up, so the data has a copy fewer. ${remedy}`))
+}
+
 /** Names the node that all of several broken links have in common, or else each link. */
-function partitions(broken: readonly Link[]): readonly Found[] {
+function partitions(broken: readonly Link[], { members }: ClusterStatus): readonly Found[] {
   // Both nodes of a pair that do not reach each other may report that, so count each pair once.
   const known = new Set(broken.map((pair) => pair.toSorted().join(' and ')))
   const culprit = broken[0]?.find((node) => known.size > 1 && broken.every((link) => link.includes(node)))
@@ -135,7 +149,8 @@ function partitions(broken: readonly Link[]): readonly Found[] {
   }
   const others = [...new Set(broken.flat())].filter((node) => node !== culprit).sort()
   const remedy = 'Check its network, its load, and its address in `advertise`.'
-  return [error('PARTITION', `${culprit} runs, but does not reach ${others.join(', ')} in time. ${remedy}`)]
+  const unreached = others.length === members.length - 1 ? 'any other node' : others.join(', ')
+  return [error('PARTITION', `${culprit} runs, but does not reach ${unreached} in time. ${remedy}`)]
 }
 
 function disks({ nodes }: Observation): readonly Found[] {

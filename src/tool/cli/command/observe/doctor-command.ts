@@ -47,7 +47,10 @@ executes. It shows the age of the last automatic backup, and why backups fail. E
     const dial = (address: string): Promise<Client> => terminal.connect([address], clientOptions(line, terminal))
     const timeout = line.milliseconds('timeout') ?? TIMEOUT_MS
     const runs = findRuns(client, line, terminal, timeout).catch(() => undefined)
-    const observation = { ...(await observe(client, dial, timeout)), runs: await runs }
+    const first = await observe(client, dial, timeout)
+    // A node that is cut off takes all others for lost. By now the client prefers one with a majority, if there is any.
+    const isCutOff = first.status.accepts?.strong !== 'all' && first.reachable.size > 0
+    const observation = { ...(isCutOff ? await observe(client, dial, timeout) : first), runs: await runs }
     const problems = diagnose(observation)
     const text = async (): Promise<readonly string[]> =>
       findings(observation, problems, await loadLayout(terminal.width))
@@ -77,6 +80,7 @@ type Dial = (address: string) => Promise<Client>
 async function observe(client: Client, dial: Dial, timeout: number): Promise<Observation> {
   const call = { timeout }
   const status = await client.cluster.status(call)
+  const now = Date.now()
   const known = <Value>(promise: Promise<Value>): Promise<Value | undefined> => promise.catch(() => undefined)
   const before = known(client.cluster.locks(call))
   const [found, nodes, queues, recent, reached, moves, names, locks] = await Promise.all([
@@ -100,7 +104,7 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
     ({ code, time }) => code === 'DATA_DAMAGED' && time > Date.now() - DAMAGE_MS,
   )
   const limits = recentLimits([...(reached?.events ?? []), ...(recent?.events ?? [])], Date.now())
-  return { status, nodes, reachable: found, queues, locks, events, damages, limits, moves, names }
+  return { status, now, nodes, reachable: found, queues, locks, events, damages, limits, moves, names }
 }
 
 /** Finds the nodes that the first node does not reach, but this process does. */

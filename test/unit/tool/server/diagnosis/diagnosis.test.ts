@@ -140,8 +140,25 @@ test('`troupe doctor` blames the link for the silence of a node that only its qu
 test('`troupe doctor` names one node if all broken links are its own', () => {
   const nodes = [report('n1', { roundTrips: { n3: 1 } }), report('n2', { roundTrips: {} })]
   expect(diagnose(observed([...nodes, report('n3', { roundTrips: { n1: 1 } })]))).toMatchObject([
-    { code: 'PARTITION', message: expect.stringContaining('n2 runs, but does not reach n1, n3 in time') },
+    { code: 'PARTITION', message: expect.stringContaining('n2 runs, but does not reach any other node in time') },
   ])
+})
+
+test('`troupe doctor` names only the node that all others have lost, if it still answers the command', () => {
+  const seen = observed([silent('n1'), report('n2', { roundTrips: { n3: 1 } }), report('n3', { roundTrips: { n2: 1 } })])
+  const members = seen.status.members.map((each) => (each.node === 'n1' ? { ...each, state: 'down' as const } : each))
+  const status = { ...seen.status, answeredBy: 'n2', members }
+  expect(diagnose({ ...seen, status, reachable: new Set(['n1']) })).toMatchObject([
+    { code: 'PARTITION', message: expect.stringMatching(/^n1 runs, but does not reach any other node/) },
+  ])
+})
+
+test('`troupe doctor` names a node that has not caught up 15 s after its start', () => {
+  const seen = observed([report('n1'), report('n2', { startedAt: 5000 }), report('n3')])
+  const members = seen.status.members.map((each) => (each.node === 'n2' ? { ...each, state: 'starting' as const } : each))
+  const at = (now: number) => diagnose({ ...seen, status: { ...seen.status, members }, now })
+  expect(at(19_999)).toEqual([])
+  expect(at(20_000)).toMatchObject([{ code: 'NODE_BEHIND', message: expect.stringMatching(/^n2 /) }])
 })
 
 test('`troupe doctor` names certificates that expire, and who still uses the former secret', () => {

@@ -13,10 +13,17 @@ const MOST_OPEN = 16
 
 /** The durations of the last seconds. */
 export class Durations {
-  #recent: { readonly at: Millis; readonly ms: Millis }[] = []
+  readonly #recent: { readonly at: Millis; readonly ms: Millis }[] = []
+  readonly #busyMs: Millis
+
+  /** @param busyMs how much load may add to a measurement */
+  constructor(busyMs: Millis = BUSY_MS) {
+    this.#busyMs = busyMs
+  }
 
   add(ms: Millis, now: Millis): void {
-    this.#recent = [...this.#recent.filter(({ at }) => now - at < WINDOW_MS), { at: now, ms }]
+    while (now - (this.#recent[0]?.at ?? now) >= WINDOW_MS) this.#recent.shift()
+    this.#recent.push({ at: now, ms })
   }
 
   /**
@@ -27,10 +34,10 @@ export class Durations {
    */
   typical(now: Millis, running: readonly Millis[] = []): Millis | undefined {
     const ended = this.#recent.filter(({ at }) => now - at < WINDOW_MS).map(({ ms }) => ms)
-    const all = [...ended, ...running.filter((ms) => ms > BUSY_MS)].sort((one, other) => other - one)
+    const all = [...ended, ...running.filter((ms) => ms > this.#busyMs)].sort((one, other) => other - one)
     return all.length === 0
       ? undefined
-      : Math.max(all.at(-1) ?? 0, (all[Math.floor(all.length * IGNORED)] ?? 0) - BUSY_MS)
+      : Math.max(all.at(-1) ?? 0, (all[Math.floor(all.length * IGNORED)] ?? 0) - this.#busyMs)
   }
 }
 

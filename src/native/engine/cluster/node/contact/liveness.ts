@@ -17,6 +17,9 @@ import type { NodeContext, NodePart } from '../shared/context.ts'
 import { CalmTime } from './calm-time.ts'
 import { ClockRates } from './clock-rates.ts'
 import { Delay } from './delay.ts'
+import { Outages } from './outages.ts'
+import { Starvation } from './starvation.ts'
+import { PROBE_BYTES, Transmission } from './transmission.ts'
 
 /** How often a node sends each peer a heartbeat, unless it has sent something else. */
 const NODE_HEARTBEAT_MS: Millis = 100
@@ -36,6 +39,7 @@ const BEATS_PER_ROUND_TRIP = 5
 interface Peer {
   lastHeard: Millis
   readonly delay: Delay
+  readonly transmission: Transmission
   /** Undefined until the peer has told it. Versions before 0.5.0 never do. */
   score: ToldScore | undefined
   /** Since when the frames of the peer come late, and since when that counts as a jam. Otherwise Infinity. */
@@ -59,12 +63,14 @@ interface Contacts {
   /** Tells a peer that this node does not hear it. */
   complain(peer: NodeId): void
   /** Asks a peer for its time. Returns false if the peer would not answer. */
-  askTime(peer: NodeId, now: Millis): boolean
+  askTime(peer: NodeId, now: Millis, paddingBytes?: number): boolean
 }
 
 export class NodeLiveness implements Liveness {
   /** The score of this node, for peers that ask for its time. */
   score: Score = NO_SCORE
+  readonly starvation: Starvation
+  readonly outages: Outages = new Outages()
   readonly #clock: Clock
   readonly #scheduler: Scheduler
   readonly #contacts: Contacts
@@ -82,6 +88,7 @@ export class NodeLiveness implements Liveness {
   #wasLate = false
 
   constructor({ ports, settings: { leaseReads = false, timing }, parts }: NodeContext, contacts: Contacts) {
+    this.starvation = new Starvation(ports.ranMs)
     this.#rates = leaseReads ? new ClockRates(ports) : undefined
     this.#beatsPerQuestion = leaseReads ? BEATS_PER_READING : BEATS_PER_ROUND_TRIP
     this.#electionTimeoutMs = timing.electionTimeoutMs
@@ -108,6 +115,7 @@ export class NodeLiveness implements Liveness {
     this.#peers.set(node, {
       lastHeard: this.#clock.now(),
       delay: new Delay(),
+      transmission: new Transmission(),
       score: undefined,
       lateSince: Infinity,
       jammedSince: Infinity,
@@ -156,7 +164,9 @@ export class NodeLiveness implements Liveness {
 
   /** Notes a peer's answer to the question for its time that this node sent at `asked`. */
   toldTime(node: NodeId, asked: Millis, time: Millis): void {
-    this.#peers.get(node)?.delay.answered(asked, this.#clock.now())
+    const [peer, now] = [this.#peers.get(node), this.#clock.now()]
+    if (peer?.transmission.answered(asked, time, now) === true) return
+    peer?.delay.answered(asked, now)
     this.#rates?.read(node, asked, time)
   }
 
@@ -169,11 +179,11 @@ export class NodeLiveness implements Liveness {
     return this.#peers.get(node)?.score
   }
 
-  /** Returns the typical round trip to a peer in the last seconds; infinite if the link is broken in any direction. */
+  /** Returns the typical round trip of a write to a peer; infinite if the link is broken in any direction. */
   roundTrip(node: NodeId): Millis {
     const peer = this.#peers.get(node)
     const isBroken = peer === undefined || !this.hasAnswered(node) || this.#isDeaf(peer)
-    return isBroken ? Infinity : peer.delay.roundTrip(this.#clock.now())
+    return isBroken ? Infinity : peer.delay.roundTrip(this.#clock.now()) + peer.transmission.ms
   }
 
   clockAgrees(node: NodeId): boolean {
@@ -213,17 +223,21 @@ export class NodeLiveness implements Liveness {
     const now = this.#clock.now()
     // After this node was busy, frames of its peers may still wait to be read. They are by the next tick.
     const isLate = now - this.#tickAt > NODE_HEARTBEAT_MS && !this.#wasLate
+    this.starvation.woke(now - this.#tickAt, now)
     if (this.#ticks++ % this.#beatsPerQuestion === 0) this.#askForTimes(now)
     for (const [node, peer] of Array.from(this.#peers)) this.#review(node, peer, isLate ? 0 : now - peer.lastHeard)
+    if (now - this.#tickAt <= NODE_HEARTBEAT_MS) this.#reviewOutage(now)
     this.#wasLate = isLate
     this.#tickAt = now + this.#untilNextBeat()
     this.#timer = this.#scheduler.at(this.#tickAt, () => this.#tick())
   }
 
-  /** A question takes the place of a heartbeat. */
+  /** A question takes the place of a heartbeat. A node that stores entries measures all its links, also the idle ones. */
   #askForTimes(now: Millis): void {
+    const hasWork = this.score.syncMs < Infinity
     for (const [node, peer] of Array.from(this.#peers)) {
       if (!this.#contacts.askTime(node, now)) continue
+      if (peer.transmission.begin(now, hasWork)) this.#contacts.askTime(node, now, PROBE_BYTES)
       peer.delay.asked(now)
       peer.hasSpoken = true
     }
@@ -246,6 +260,13 @@ export class NodeLiveness implements Liveness {
   #reachesMost(now: Millis): boolean {
     const inTime = [...this.#peers.values()].filter((peer) => this.#isInTime(peer, now))
     return 2 * (inTime.length + 1) > this.#peers.size + 1
+  }
+
+  /** With a single peer, nobody knows which end of the link has failed. */
+  #reviewOutage(now: Millis): void {
+    let heardAt = -Infinity
+    for (const { lastHeard } of this.#peers.values()) heardAt = Math.max(heardAt, lastHeard)
+    if (this.#peers.size > 1 && now - heardAt > SILENCE_MS) this.outages.note(heardAt, now)
   }
 
   #reviewJam(peer: Peer): void {

@@ -81,10 +81,17 @@ export class Scores implements NodePart {
       return told === undefined || linkMs === Infinity ? [] : [{ ...told, node, linkMs }]
     })
     const rivals = peers.filter(({ node }) => voters.includes(node))
-    const score = this.#measure(peers, rivals, this.#syncs.typical(now) ?? Infinity)
+    const syncMs = this.#syncs.typical(now) ?? Infinity
+    // A link that flaps has shown that its fault lasts, and it is often too broken to be measured.
+    const outageMs = liveness.outages.flappingMs(now)
+    const score =
+      outageMs === undefined
+        ? this.#measure(peers, rivals, syncMs)
+        : { syncMs, commitMs: outageMs, ms: outageMs, farPeer: undefined }
     const bestMs = Math.min(...rivals.map(({ ms }) => ms))
-    const isWorse = Number.isFinite(score.ms) && isClearlyWorse(score.ms, bestMs)
-    this.#judge(Math.min(elapsedMs, LONGEST_STEP_MS) * (isWorse ? 1 : -1), now, { scoreMs: score.ms, bestMs })
+    const isWorse = outageMs !== undefined || (Number.isFinite(score.ms) && isClearlyWorse(score.ms, bestMs))
+    const stepMs = outageMs === undefined ? Math.min(elapsedMs, LONGEST_STEP_MS) : LASTING_MS
+    this.#judge(isWorse ? stepMs : -stepMs, now, { scoreMs: score.ms, bestMs })
     // A node that is slow keeps the last score that says why.
     const shown = this.#isSlow && !isWorse ? liveness.score : score
     const farPeer = this.#isSlow ? shown.farPeer : undefined
@@ -95,13 +102,14 @@ export class Scores implements NodePart {
   }
 
   #measure(peers: readonly Peer[], rivals: readonly Peer[], syncMs: Millis): Omit<Score, 'standing'> {
-    const { groups, readiness } = this.#parts
+    const { groups, readiness, liveness } = this.#parts
     const needed = Math.max(1, Math.floor(groups.voters.length / 2))
     // An idle disk counts like the fastest one that works. Otherwise all nodes with work would seem slow.
     const fastestMs = Math.min(syncMs, ...rivals.map((peer) => peer.syncMs))
     const assumed = (ms: Millis): Millis => [ms, fastestMs].find(Number.isFinite) ?? 0
     const answers = rivals.map((peer) => peer.linkMs + assumed(peer.syncMs)).sort((one, other) => one - other)
-    const commitMs = readiness.isReady() ? Math.max(assumed(syncMs), answers[needed - 1] ?? Infinity) : Infinity
+    const storedMs = readiness.isReady() ? Math.max(assumed(syncMs), answers[needed - 1] ?? Infinity) : Infinity
+    const commitMs = liveness.starvation.waitMs(this.#judgedAt) + storedMs
     const soonestMs = Math.min(commitMs, ...rivals.map((peer) => peer.commitMs))
     const [farthest] = peers
       .filter((peer) => !isSlowItself(peer) && !isClearlyWorse(peer.commitMs, soonestMs))

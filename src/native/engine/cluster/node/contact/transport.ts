@@ -240,8 +240,11 @@ export class Transport implements NodePart {
   }
 
   /** Asks a peer for its time. Returns false if the connection has no room, or the peer runs an earlier version. */
-  askTime(to: NodeId, now: Millis): boolean {
-    return this.#peers.get(to)?.window !== undefined && this.#network.send(to, timeFrame(FRAME.clock, [now]).take())
+  askTime(to: NodeId, now: Millis, paddingBytes = 0): boolean {
+    if (this.#peers.get(to)?.window === undefined) return false
+    const writer = timeFrame(FRAME.clock, [now])
+    writer.raw(new Uint8Array(paddingBytes))
+    return this.#network.send(to, writer.take())
   }
 
   introduce(to: NodeId, introduction: Introduction): void {

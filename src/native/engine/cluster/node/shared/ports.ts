@@ -42,6 +42,8 @@ export interface NodePorts extends TimePorts {
    * does not know its load, so the leaders stay spread.
    */
   readonly workedMs?: (() => Millis) | undefined
+  /** How much processor time all threads of the process have had so far. Default: work takes no time. */
+  readonly ranMs?: (() => Millis) | undefined
   /** Default: no limit. */
   readonly memory?: MemoryBudget
   /** Answers questions about the node and its process. Default: all questions are refused. */
