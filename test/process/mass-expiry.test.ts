@@ -24,6 +24,8 @@ const LONGEST_WRITE_MS = 250
 const RELEASE_MS = 180_000
 /** The memory and the disk of a node vary by this much with its heap and its log, whatever data it has. */
 const NOISE_MB = 64
+/** A busy node lets its log grow by up to this much before it takes snapshots (decision 13). */
+const LOG_MB = 256
 const RESOURCES = ['memoryMb', 'diskMb'] as const
 
 type Usage = Readonly<Record<(typeof RESOURCES)[number], number>>
@@ -47,6 +49,14 @@ function usageOf(cluster: ProcessCluster): Usage {
 function highestOf(usages: readonly Usage[]): Usage {
   const highest = (resource: keyof Usage): number => Math.max(...usages.map((usage) => usage[resource]))
   return { memoryMb: highest('memoryMb'), diskMb: highest('diskMb') }
+}
+
+/**
+ * The highest memory, and the mean size of the disk. The log grows in files of 64 MiB, and shrinks with each round of
+ * snapshots. So its peaks differ by whole files, although nothing accumulates.
+ */
+function levelOf(usages: readonly Usage[]): Usage {
+  return { ...highestOf(usages), diskMb: usages.reduce((sum, { diskMb }) => sum + diskMb, 0) / usages.length }
 }
 
 /** Writes so many keys. `next` is called before each batch, and resolves with its time to live. */
@@ -99,13 +109,14 @@ test(
     stage.measure('sessionsPerSecond', (1000 * SESSIONS) / (performance.now() - began))
     stage.measure('storedAtEnd', await storedKeys(troupe), (SESSIONS_PER_SECOND * (SESSION_MS + 5000)) / 1000)
     // The nodes fill up in the first quarter.
-    const quarter = (number: number): Usage =>
-      highestOf(samples.slice(((number - 1) * samples.length) / 4, (number * samples.length) / 4))
-    for (const resource of RESOURCES) {
-      const level = quarter(2)[resource]
-      stage.measure(`${resource}InQuarter2`, level)
-      for (const number of [3, 4])
-        stage.measure(`${resource}InQuarter${number}`, quarter(number)[resource], 1.1 * level + NOISE_MB)
+    const quarter = (number: number): readonly Usage[] =>
+      samples.slice(((number - 1) * samples.length) / 4, (number * samples.length) / 4)
+    const level = levelOf(quarter(2))
+    for (const number of [2, 3, 4]) {
+      const own = quarter(number)
+      for (const resource of RESOURCES)
+        stage.measure(`${resource}InQuarter${number}`, levelOf(own)[resource], 1.1 * level[resource] + NOISE_MB)
+      stage.measure('highestDiskMb', highestOf(own).diskMb, level.diskMb + LOG_MB)
     }
     expect(await storedKeys(troupe), 'the sessions that were written last').toBeGreaterThan(0)
     await untilRemoved(troupe)
