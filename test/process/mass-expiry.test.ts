@@ -24,7 +24,7 @@ const LONGEST_WRITE_MS = 250
 const RELEASE_MS = 180_000
 /** The memory and the disk of a node vary by this much with its heap and its log, whatever data it has. */
 const NOISE_MB = 64
-/** A busy node lets its log grow by up to this much before it takes snapshots (decision 13). */
+/** The groups of a busy node log this much between two snapshots (decision 13). */
 const LOG_MB = 256
 const RESOURCES = ['memoryMb', 'diskMb'] as const
 

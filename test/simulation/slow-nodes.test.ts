@@ -93,6 +93,17 @@ test('the followers replace a leader whose link is too thin for its writes, so t
   expect(scene.now - began).toBeLessThan(15)
 })
 
+test('a jammed node makes no healthy node slow, although it cannot tell them its score', async () => {
+  const hub = await begin({ shards: 1 })
+  const [jammed] = others(hub)
+  for (const peer of others(jammed)) scene.cluster.network.slowDown(jammed, peer, 0.05)
+  for (let step = 0; step < 20; step++) {
+    await scene.pass(1000)
+    for (const node of others(jammed)) expect(problemsAt(node)?.join()).not.toMatch(`SLOW_NODE ${node} `)
+  }
+  expect(leaders()).toEqual([hub])
+})
+
 test('a leader hands over if its link is thin, although its writes do not fill it', async () => {
   const thin = await begin({ shards: 2 })
   for (const peer of others(thin)) scene.cluster.network.slowDown(thin, peer, 100)
@@ -105,36 +116,50 @@ test('a leader hands over if its link is thin, although its writes do not fill i
 })
 
 test('no node is slow if all links are equally thin', async () => {
-  await begin({ shards: 2 })
-  for (const node of scene.cluster.nodes) for (const peer of others(node)) scene.cluster.network.slowDown(node, peer, 30)
-  await writeFor(scene.leader, 20_000)
+  await begin({ nodes: 7, shards: 1 })
+  for (const node of scene.cluster.nodes)
+    for (const peer of others(node)) scene.cluster.network.slowDown(node, peer, 100)
+  await writeFor(scene.leader, 15_000)
   expect(scene.events.filter(({ type }) => type === 'slow')).toEqual([])
 })
 
-test('a leader hands over if it waits for its processor in periods of a tenth of a second', async () => {
-  const starved = await begin({ shards: 2 })
-  for (let period = 0; period < 150; period++) {
-    scene.cluster.roster.site(starved).computer.spin(90)
-    await scene.pass(93)
+/** Cuts all links of these nodes for a time, and then lets them work for a time. */
+async function flap(nodes: readonly NodeId[], cutMs: number, upMs: number): Promise<void> {
+  for (const isCut of [true, false]) {
+    for (const node of nodes) {
+      for (const peer of others(node)) {
+        scene.cluster.network.impair(node, peer, { isCut })
+        scene.cluster.network.impair(peer, node, { isCut })
+      }
+    }
+    await scene.pass(isCut ? cutMs : upMs)
   }
+}
+
+test('no node is slow if all links flap together', async () => {
+  await begin({ shards: 2 })
+  for (let round = 0; round < 8; round++) await flap(scene.cluster.nodes, 450, 1000)
+  await scene.pass(20_000)
+  expect(scene.events.filter(({ type }) => type === 'slow')).toEqual([])
+})
+
+test.each([5, 40, 75])('a leader hands over if it runs for 10 of each 100 ms, in phase %i', async (phase) => {
+  const starved = await begin({ shards: 1 })
+  const { queue, roster } = scene.cluster
+  const first = Math.ceil(scene.now / 100) * 100 + phase
+  for (let period = 0; period < 200; period++)
+    queue.at(first + 100 * period, () => roster.site(starved).computer.spin(90))
+  await writeFor(others(starved)[0], 15_000)
   expect(leaders()).not.toContain(starved)
 })
 
 test('a node is slow once it has been cut off twice, but not after one outage', async () => {
   const [node] = others(await begin({ shards: 2 }))
-  const isSlow = () => scene.events.some(({ type }) => type === 'slow')
-  const { network } = scene.cluster
-  const found: boolean[] = []
-  for (const _ of [1, 2]) {
-    for (const isCut of [true, false]) {
-      for (const peer of others(node)) for (const [from, to] of [[node, peer], [peer, node]] as const) network.impair(from, to, { isCut })
-      await scene.pass(isCut ? 3000 : 6000)
-    }
-    found.push(isSlow())
-  }
-  expect(found).toEqual([false, true])
+  await flap([node], 3000, 6000)
+  expect(scene.events.filter(({ type }) => type === 'slow')).toEqual([])
+  await flap([node], 3000, 5000)
   expect(problemsAt(scene.leader)).toEqual([expect.stringMatching(`^SLOW_NODE ${node} `)])
-  await scene.pass(12_000)
+  await scene.pass(15_000)
   expect(problemsAt(scene.leader)).toEqual([])
 })
 

@@ -163,8 +163,7 @@ function reportOfMalformed({ node, error }: Extract<NodeEvent, { type: 'malforme
 }
 
 function reportOfSlowness({ scoreMs, bestMs }: Extract<NodeEvent, { type: 'slow' }>): LogReport {
-  const best = bestMs < Infinity ? `, and ${Math.round(bestMs)} ms on the best node` : ''
-  const times = `a write that it leads takes ${Math.round(scoreMs)} ms${best}`
+  const times = `a write that it leads takes ${Math.round(scoreMs)} ms, and ${Math.round(bestMs)} ms on the best node`
   const message = `this node is slow: ${times}. Run \`troupe doctor\` to find the cause`
   return report('warn', 'cluster', 'SLOW_NODE', message)
 }

@@ -181,7 +181,7 @@ export class Link implements Carrier {
 
   /** Orders the links for traffic that any node can carry: well, slow, without a majority, and silent. */
   get handicap(): number {
-    return this.isSilent ? 3 : this.down.length > 0 ? 2 : Number(this.isSlow)
+    return this.isSilent ? 4 : 2 * Number(this.down.length > 0) + Number(this.isSlow)
   }
 
   get isOpen(): boolean {

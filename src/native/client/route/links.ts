@@ -137,7 +137,7 @@ export class Links {
     return this.#open.find(({ node, isSilent }) => !isSilent && nodes.includes(node)) ?? this.any()
   }
 
-  /** Returns the open link with the fewest operations under way, round-robin among equals. Slow and silent links come last. */
+  /** Returns the open link with the fewest operations under way, round-robin among equals. Links with a handicap come last. */
   any(): Link | undefined {
     if (this.#open.length < 2) return this.#open[0]
     this.#turn = (this.#turn + 1) % this.#open.length

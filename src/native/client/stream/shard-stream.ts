@@ -56,7 +56,7 @@ export class ShardStream implements StreamSink {
     return this.#link?.isSilent === true
   }
 
-  /** Whether the stream's node is slow or silent, and another one is better. */
+  /** Whether the stream's node has a handicap, and another one is better. */
   get isStuck(): boolean {
     const handicap = this.#link?.handicap ?? 0
     return handicap > 0 && (this.#router.linkTo(this.shard)?.handicap ?? handicap) < handicap

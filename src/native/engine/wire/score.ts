@@ -15,7 +15,10 @@ export interface Score {
   /** How long a write of the farthest healthy node would take if this node led. Infinite if `commitMs` is. */
   readonly ms: Millis
   readonly standing: number
-  /** The other end of the link that makes a slow node slow, if its disk and its other links are fast. */
+  /**
+   * The other end of the link that makes a slow node slow, if its disk and its other links are fast. Any node names a link
+   * whose round trip exceeds the election timeout.
+   */
   readonly farPeer: NodeId | undefined
 }
 

@@ -19,7 +19,7 @@ import { slowNodesOf } from './slow.ts'
 /** The answers of a cluster to the questions about its state. Answers that did not come are undefined. */
 export interface Observation {
   readonly status: ClusterStatus
-  /** The time of the observer when the status came. */
+  /** The time of the observer when the status came. Undefined if the reports of the nodes are older. */
   readonly now?: WallMillis
   readonly nodes: readonly NodeReport[]
   /** The nodes that answer this program, although the node that gave the status does not reach them. */
@@ -62,8 +62,10 @@ const SHARD_LOCK = /^(?:~[\w.-]+~)?entity\/.+@.+#/s
 export function diagnose(observation: Observation): readonly Found[] {
   // A slow node misses some round trips, which is no fault of its neighbours.
   const slow = slowNodesOf(observation.status)
-  const broken = brokenLinks(observation).filter((link) => !link.some((node) => slow.includes(node)))
+  const cutOff = cutOffNodes(observation)
+  const broken = brokenLinks(observation).filter((link) => !link.some((node) => [...slow, ...cutOff].includes(node)))
   const found = [
+    ...cutOff.map((node) => error('PARTITION', `${node} runs, but is cut off from the others. ${CHECK_NODE}`)),
     ...partitions(broken, observation.status),
     ...silences(observation),
     ...laggards(observation),
@@ -83,7 +85,8 @@ export function diagnose(observation: Observation): readonly Found[] {
     ...limits(observation),
   ]
   const isExplained = ({ code, message }: Found): boolean =>
-    (code === 'NODE_DOWN' || code === 'NODE_SILENT') && broken.flat().some((node) => message.startsWith(`${node} `))
+    (code === 'NODE_DOWN' || code === 'NODE_SILENT') &&
+    [...cutOff, ...broken.flat()].some((node) => message.startsWith(`${node} `))
   return found
     .filter((problem) => !isExplained(problem))
     .sort((one, other) => Number(other.severity === 'error') - Number(one.severity === 'error'))
@@ -99,6 +102,15 @@ function error(code: string, message: string): Found {
 
 type Link = readonly [string, string]
 
+const CHECK_NODE = 'Check its network, its load, and its address in `advertise`.'
+
+/** Finds the nodes that answer this program, but none of the several nodes that have reported. */
+function cutOffNodes({ nodes, reachable }: Observation): readonly string[] {
+  const reports = nodes.flatMap(({ facts }) => facts ?? [])
+  const isLost = (node: string): boolean => reports.every(({ roundTrips }) => roundTrips[node] === undefined)
+  return reports.length > 1 ? [...reachable].filter(isLost) : []
+}
+
 /** Finds the links on which neither node has measured a round trip, although both have answered somebody. */
 function brokenLinks({ status, nodes, reachable }: Observation): readonly Link[] {
   const reports = new Map(nodes.flatMap(({ node, facts }) => (facts === undefined ? [] : [[node, facts.roundTrips]])))
@@ -106,7 +118,7 @@ function brokenLinks({ status, nodes, reachable }: Observation): readonly Link[]
   const reporters = [...reports.keys()]
   const running = status.members
     .map(({ node }) => node)
-    .filter((node) => reports.has(node) || reachable.has(node) || reporters.some((by) => reaches(by, node)))
+    .filter((node) => reports.has(node) || reporters.some((by) => reaches(by, node)))
   return [
     ...Array.from(reachable, (node): Link => [status.answeredBy ?? 'another node', node]),
     ...reporters.flatMap((node) =>
@@ -148,9 +160,8 @@ function partitions(broken: readonly Link[], { members }: ClusterStatus): readon
     )
   }
   const others = [...new Set(broken.flat())].filter((node) => node !== culprit).sort()
-  const remedy = 'Check its network, its load, and its address in `advertise`.'
   const unreached = others.length === members.length - 1 ? 'any other node' : others.join(', ')
-  return [error('PARTITION', `${culprit} runs, but does not reach ${unreached} in time. ${remedy}`)]
+  return [error('PARTITION', `${culprit} runs, but does not reach ${unreached} in time. ${CHECK_NODE}`)]
 }
 
 function disks({ nodes }: Observation): readonly Found[] {

@@ -85,7 +85,6 @@ export class Overview {
       problems: this.#dated(
         diagnose({
           status,
-          now: this.#clock.wallTime(),
           // The reports are older than the status, so a node without facts may have been down then.
           nodes: reports.filter((report) => report.facts !== undefined),
           reachable: new Set(),

@@ -48,9 +48,7 @@ executes. It shows the age of the last automatic backup, and why backups fail. E
     const timeout = line.milliseconds('timeout') ?? TIMEOUT_MS
     const runs = findRuns(client, line, terminal, timeout).catch(() => undefined)
     const first = await observe(client, dial, timeout)
-    // A node that is cut off takes all others for lost. By now the client prefers one with a majority, if there is any.
-    const isCutOff = first.status.accepts?.strong !== 'all' && first.reachable.size > 0
-    const observation = { ...(isCutOff ? await observe(client, dial, timeout) : first), runs: await runs }
+    const observation = { ...((await observeMajority(first, dial, timeout)) ?? first), runs: await runs }
     const problems = diagnose(observation)
     const text = async (): Promise<readonly string[]> =>
       findings(observation, problems, await loadLayout(terminal.width))
@@ -105,6 +103,20 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   )
   const limits = recentLimits([...(reached?.events ?? []), ...(recent?.events ?? [])], Date.now())
   return { status, now, nodes, reachable: found, queues, locks, events, damages, limits, moves, names }
+}
+
+/** A node that is cut off takes all others for lost. So this asks one of them, whose view counts if it has a majority. */
+async function observeMajority(first: Observation, dial: Dial, timeout: number): Promise<Observation | undefined> {
+  if (first.status.accepts?.strong === 'all') return undefined
+  for (const { node, address } of first.status.members) {
+    const client = first.reachable.has(node) ? await dial(address).catch(() => undefined) : undefined
+    const ask = async (other: Client): Promise<Observation | undefined> =>
+      (await other.cluster.status({ timeout })).accepts?.strong === 'all' ? observe(other, dial, timeout) : undefined
+    const seen = client && (await ask(client).catch(() => undefined))
+    await client?.close()
+    if (seen !== undefined) return seen
+  }
+  return undefined
 }
 
 /** Finds the nodes that the first node does not reach, but this process does. */

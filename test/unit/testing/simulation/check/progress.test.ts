@@ -20,10 +20,13 @@ test('fast programs do not hide a slow one', () => {
   ])
 })
 
-test.each([{ error: 'TIMEOUT' }, { ended: undefined }, { ended: UNTIL + 1 }])('a single call fails with %o', (fault) => {
-  const judged = [...calls('a', 10, 10), ...calls('a', 10).map((call) => ({ ...call, ...fault }))]
-  expect(judgeProgress(USUAL, judged, UNTIL)[0]).toBe('1 calls have failed')
-})
+test.each([{ error: 'TIMEOUT' }, { ended: undefined }, { ended: UNTIL + 1 }])(
+  'a single call fails with %o',
+  (fault) => {
+    const judged = [...calls('a', 10, 10), ...calls('a', 10).map((call) => ({ ...call, ...fault }))]
+    expect(judgeProgress(USUAL, judged, UNTIL)[0]).toBe('1 calls have failed')
+  },
+)
 
 test('a kind of call that nobody has made is a fault', () => {
   expect(judgeProgress(USUAL, [], UNTIL)).toHaveLength(1)

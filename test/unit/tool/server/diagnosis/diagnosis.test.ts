@@ -101,7 +101,7 @@ test('`troupe doctor` reports nodes that run but do not reach each other as a pa
   const reachable = new Set([beyond.answeredBy ?? ''])
   const problems = diagnose({ ...observed([]), status, nodes, reachable })
   expect(problems).toEqual([
-    expect.objectContaining({ code: 'PARTITION', message: expect.stringContaining('n1 and n3 both run') }),
+    expect.objectContaining({ code: 'PARTITION', message: expect.stringMatching(/^n3 runs, but/) }),
   ])
 })
 
@@ -145,17 +145,23 @@ test('`troupe doctor` names one node if all broken links are its own', () => {
 })
 
 test('`troupe doctor` names only the node that all others have lost, if it still answers the command', () => {
-  const seen = observed([silent('n1'), report('n2', { roundTrips: { n3: 1 } }), report('n3', { roundTrips: { n2: 1 } })])
+  const seen = observed([
+    silent('n1'),
+    report('n2', { roundTrips: { n3: 1 } }),
+    report('n3', { roundTrips: { n2: 1 } }),
+  ])
   const members = seen.status.members.map((each) => (each.node === 'n1' ? { ...each, state: 'down' as const } : each))
   const status = { ...seen.status, answeredBy: 'n2', members }
   expect(diagnose({ ...seen, status, reachable: new Set(['n1']) })).toMatchObject([
-    { code: 'PARTITION', message: expect.stringMatching(/^n1 runs, but does not reach any other node/) },
+    { code: 'PARTITION', message: expect.stringMatching(/^n1 runs, but is cut off/) },
   ])
 })
 
 test('`troupe doctor` names a node that has not caught up 15 s after its start', () => {
   const seen = observed([report('n1'), report('n2', { startedAt: 5000 }), report('n3')])
-  const members = seen.status.members.map((each) => (each.node === 'n2' ? { ...each, state: 'starting' as const } : each))
+  const members = seen.status.members.map((each) =>
+    each.node === 'n2' ? { ...each, state: 'starting' as const } : each,
+  )
   const at = (now: number) => diagnose({ ...seen, status: { ...seen.status, members }, now })
   expect(at(19_999)).toEqual([])
   expect(at(20_000)).toMatchObject([{ code: 'NODE_BEHIND', message: expect.stringMatching(/^n2 /) }])

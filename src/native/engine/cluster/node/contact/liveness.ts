@@ -23,6 +23,8 @@ import { PROBE_BYTES, Transmission } from './transmission.ts'
 
 /** How often a node sends each peer a heartbeat, unless it has sent something else. */
 const NODE_HEARTBEAT_MS: Millis = 100
+/** The same while there is work. Linux throttles a container in periods of 100 ms, and these heartbeats meet each phase. */
+const WORKING_HEARTBEAT_MS: Millis = 93
 /** How long a peer may be silent. One that is silent for longer hangs, is cut off, or is very busy. */
 const SILENCE_MS: Millis = 3 * NODE_HEARTBEAT_MS
 /** The time within which a live peer sends something, however busy its machine is. */
@@ -232,9 +234,14 @@ export class NodeLiveness implements Liveness {
     this.#timer = this.#scheduler.at(this.#tickAt, () => this.#tick())
   }
 
-  /** A question takes the place of a heartbeat. A node that stores entries measures all its links, also the idle ones. */
+  /** Whether any node has stored entries in the last seconds. */
+  get #hasWork(): boolean {
+    return [this, ...this.#peers.values()].some(({ score }) => (score?.syncMs ?? Infinity) < Infinity)
+  }
+
+  /** A question takes the place of a heartbeat. */
   #askForTimes(now: Millis): void {
-    const hasWork = this.score.syncMs < Infinity
+    const hasWork = this.#hasWork
     for (const [node, peer] of Array.from(this.#peers)) {
       if (!this.#contacts.askTime(node, now)) continue
       if (peer.transmission.begin(now, hasWork)) this.#contacts.askTime(node, now, PROBE_BYTES)
@@ -248,8 +255,9 @@ export class NodeLiveness implements Liveness {
    * and not once for each peer.
    */
   #untilNextBeat(): Millis {
-    const rest = NODE_HEARTBEAT_MS - (this.#clock.wallTime() % NODE_HEARTBEAT_MS)
-    return rest < NODE_HEARTBEAT_MS / 2 ? rest + NODE_HEARTBEAT_MS : rest
+    const beatMs = this.#hasWork ? WORKING_HEARTBEAT_MS : NODE_HEARTBEAT_MS
+    const rest = beatMs - (this.#clock.wallTime() % beatMs)
+    return rest < beatMs / 2 ? rest + beatMs : rest
   }
 
   #isInTime({ delay }: Peer, now: Millis): boolean {

@@ -3,7 +3,7 @@
 import type { Millis } from '../../../../../base/time.ts'
 
 /** How long an outage counts after its end. */
-const RECENT_MS: Millis = 10_000
+const RECENT_MS: Millis = 15_000
 /** How long the recent outages must be together. Shorter ones may be pauses of busy peers. */
 const LEAST_MS: Millis = 2000
 

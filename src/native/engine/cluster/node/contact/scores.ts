@@ -82,19 +82,21 @@ export class Scores implements NodePart {
     })
     const rivals = peers.filter(({ node }) => voters.includes(node))
     const syncMs = this.#syncs.typical(now) ?? Infinity
-    // A link that flaps has shown that its fault lasts, and it is often too broken to be measured.
+    // A link that flaps is often too broken to be measured. Its node compares itself with the last scores that it has heard.
     const outageMs = liveness.outages.flappingMs(now)
     const score =
       outageMs === undefined
         ? this.#measure(peers, rivals, syncMs)
         : { syncMs, commitMs: outageMs, ms: outageMs, farPeer: undefined }
-    const bestMs = Math.min(...rivals.map(({ ms }) => ms))
-    const isWorse = outageMs !== undefined || (Number.isFinite(score.ms) && isClearlyWorse(score.ms, bestMs))
-    const stepMs = outageMs === undefined ? Math.min(elapsedMs, LONGEST_STEP_MS) : LASTING_MS
+    const others = outageMs === undefined ? rivals : voters.flatMap((node) => liveness.scoreOf(node) ?? [])
+    const bestMs = Math.min(...others.map(({ ms }) => ms))
+    const isWorse = Number.isFinite(score.ms) && isClearlyWorse(score.ms, bestMs)
+    const stepMs = outageMs !== undefined && bestMs === Infinity ? 0 : Math.min(elapsedMs, LONGEST_STEP_MS)
     this.#judge(isWorse ? stepMs : -stepMs, now, { scoreMs: score.ms, bestMs })
     // A node that is slow keeps the last score that says why.
     const shown = this.#isSlow && !isWorse ? liveness.score : score
-    const farPeer = this.#isSlow ? shown.farPeer : undefined
+    const isNamed = this.#isSlow || peers.some((peer) => peer.node === shown.farPeer && this.#isLate(peer))
+    const farPeer = isNamed ? shown.farPeer : undefined
     liveness.score = { ...shown, farPeer, syncMs: score.syncMs, standing: this.#standingAt(now) }
     groups.ranking.slow = peers.filter(isSlowItself).map(({ node }) => node)
     ports.meters?.scored(score.ms, this.#isSlow)
@@ -111,11 +113,17 @@ export class Scores implements NodePart {
     const storedMs = readiness.isReady() ? Math.max(assumed(syncMs), answers[needed - 1] ?? Infinity) : Infinity
     const commitMs = liveness.starvation.waitMs(this.#judgedAt) + storedMs
     const soonestMs = Math.min(commitMs, ...rivals.map((peer) => peer.commitMs))
-    const [farthest] = peers
+    const healthy = peers
       .filter((peer) => !isSlowItself(peer) && !isClearlyWorse(peer.commitMs, soonestMs))
       .sort((one, other) => other.linkMs - one.linkMs)
-    const farPeer = isClearlyWorse(commitMs, soonestMs) ? undefined : farthest?.node
+    // A jammed node cannot tell that it is slow. So the word of another peer counts.
+    const farthest = healthy.find((peer) => !this.#isLate(peer) || !peers.some(({ farPeer }) => farPeer === peer.node))
+    const farPeer = isClearlyWorse(commitMs, soonestMs) ? undefined : healthy[0]?.node
     return { syncMs, commitMs, ms: commitMs + (farthest?.linkMs ?? 0), farPeer }
+  }
+
+  #isLate({ linkMs }: Peer): boolean {
+    return linkMs > this.#context.settings.timing.electionTimeoutMs
   }
 
   #judge(stepMs: Millis, now: Millis, figures: { readonly scoreMs: Millis; readonly bestMs: Millis }): void {

@@ -16,7 +16,7 @@ export class Starvation {
     this.#ranMs = ranMs
   }
 
-  /** Notes that a timer has fired so much too late. */
+  /** Notes that a timer has fired `lateMs` late. */
   woke(lateMs: Millis, now: Millis): void {
     const [last, ranMs] = [this.#last, this.#ranMs?.() ?? 0]
     this.#last = { at: now, ranMs }

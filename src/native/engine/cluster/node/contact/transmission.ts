@@ -33,7 +33,7 @@ export class Transmission {
     return true
   }
 
-  /** Takes any answer. Returns whether it is that to a long question. */
+  /** Notes an answer. Returns true if it answers the long question. */
   answered(askedAt: Millis, peerTime: Millis, now: Millis): boolean {
     const pair = this.#pair
     if (pair?.askedAt !== askedAt) return false
