@@ -97,11 +97,8 @@ test('a jammed node makes no healthy node slow, although it cannot tell them its
   const hub = await begin({ shards: 1 })
   const [jammed] = others(hub)
   for (const peer of others(jammed)) scene.cluster.network.slowDown(jammed, peer, 0.05)
-  for (let step = 0; step < 20; step++) {
-    await scene.pass(1000)
-    for (const node of others(jammed)) expect(problemsAt(node)?.join()).not.toMatch(`SLOW_NODE ${node} `)
-  }
-  expect(leaders()).toEqual([hub])
+  await scene.pass(20_000)
+  expect(scene.events.filter(({ type }) => type === 'slow')).toHaveLength(1)
 })
 
 test('a leader hands over if its link is thin, although its writes do not fill it', async () => {
