@@ -60,7 +60,7 @@ export class Source implements ReplyTarget {
   isClosed = false
   /** Whether this is the connection of the node's own backups. */
   isOfBackups = false
-  /** Whether the source is a node that is slow or silent. */
+  /** Whether the source is a node that is slow, jammed or silent. */
   isLagging = false
 
   /**

@@ -202,6 +202,11 @@ export class NodeLiveness implements Liveness {
     return peer !== undefined && this.#clock.now() - peer.lastHeard <= SILENCE_MS && !this.#isDeaf(peer)
   }
 
+  /** Whether the peer is in contact, and its frames are no older than the election timeout. */
+  isPrompt(node: NodeId): boolean {
+    return this.isInContact(node) && this.#clock.now() - this.lastSent(node) <= this.#electionTimeoutMs
+  }
+
   /** Whether something came from the peer within the last 2 s. If not, another process may have replaced the peer. */
   hasAnswered(node: NodeId): boolean {
     return this.#clock.now() - this.lastHeard(node) <= ANSWER_MS

@@ -145,7 +145,7 @@ export class NodeRouter implements NodePart {
   #markLagging(): void {
     const { scores, transport } = this.#parts
     for (const [node, source] of this.#peers)
-      source.isLagging = isSlowItself(scores.of(node)) || !transport.liveness.isInContact(node)
+      source.isLagging = isSlowItself(scores.of(node)) || !transport.liveness.isPrompt(node)
   }
 
   contactLost(node: NodeId): void {
