@@ -308,9 +308,10 @@ export class Router implements LinkHandler, RetryPorts {
     return leader === '' ? undefined : leader === this.#topology?.self
   }
 
-  /** Whether the program runs beside a slow node. */
+  /** Whether the program runs beside a slow node. It shares the link of that node even while it uses the others. */
   get isSlow(): boolean {
-    return !this.isDirect && this.#links.open.some(({ isSlow }) => isSlow)
+    const { all, open } = this.#links
+    return this.isDirect ? all.some((link) => link.isInProcess && link.isSlow) : open.some(({ isSlow }) => isSlow)
   }
 
   /** A link to the shard's leader, or else to a node that may know it. */

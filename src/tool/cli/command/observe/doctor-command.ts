@@ -9,6 +9,7 @@ import type { BackupStatus } from '../../../../contract/model/backup.ts'
 import { recentLimits } from '../../../../telemetry/log/limits.ts'
 import { diagnose, needsAction, type Observation } from '../../../server/diagnosis/diagnosis.ts'
 import type { Found } from '../../../server/diagnosis/problems.ts'
+import { slowNodesOf } from '../../../server/diagnosis/slow.ts'
 import { findInNamespaces, findRunProblems } from '../../../server/diagnosis/workflows.ts'
 import { addressesOf, CLIENT_FLAGS, clientOptions, onCluster } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
@@ -105,13 +106,16 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   return { status, now, nodes, reachable: found, queues, locks, events, damages, limits, moves, names }
 }
 
-/** A node that is cut off takes all others for lost. So this asks one of them, whose view counts if it has a majority. */
+/** A node that is cut off or slow takes healthy ones for lost or silent. So this asks one whose view counts. */
 async function observeMajority(first: Observation, dial: Dial, timeout: number): Promise<Observation | undefined> {
-  if (first.status.accepts?.strong === 'all') return undefined
-  for (const { node, address } of first.status.members) {
-    const client = first.reachable.has(node) ? await dial(address).catch(() => undefined) : undefined
+  const isSlow = (node = ''): boolean => slowNodesOf(first.status).includes(node)
+  const counts = ({ accepts, answeredBy }: ClusterStatus): boolean => accepts?.strong === 'all' && !isSlow(answeredBy)
+  if (counts(first.status)) return undefined
+  for (const { node, address, state } of first.status.members) {
+    const isBetter = first.reachable.has(node) || (isSlow(first.status.answeredBy) && !isSlow(node) && state !== 'down')
+    const client = isBetter ? await dial(address).catch(() => undefined) : undefined
     const ask = async (other: Client): Promise<Observation | undefined> =>
-      (await other.cluster.status({ timeout })).accepts?.strong === 'all' ? observe(other, dial, timeout) : undefined
+      counts(await other.cluster.status({ timeout })) ? observe(other, dial, timeout) : undefined
     const seen = client && (await ask(client).catch(() => undefined))
     await client?.close()
     if (seen !== undefined) return seen
