@@ -1,5 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
+import { defineQueue } from '../../src/api/message/queue.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import type { Site } from '../../src/testing/simulation/cluster/site.ts'
 import { findProblems } from '../../src/tool/server/diagnosis/problems.ts'
@@ -92,6 +93,40 @@ test('the followers replace a leader whose link is too thin for a handover, and 
   await scene.settled(Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map((key) => map.set(key, ''))))
   expect(scene.now - began).toBeLessThan(15)
   expect(scene.events.filter(({ type }) => type === 'slow')).toHaveLength(1)
+})
+
+test('the followers replace a slow leader whose handovers fail', async () => {
+  const slow = await begin({ shards: 2 })
+  for (const { core } of scene.cluster.roster.site(slow).running?.node.groups.values() ?? []) {
+    const submit = core.submit.bind(core)
+    core.submit = (request, now) => (request.type === 'transfer' ? undefined : submit(request, now))
+  }
+  setRoundTrip(slow, 400)
+  expect(await writeFor(others(slow)[0], 15_000)).toBeLessThan(15)
+  expect(leaders()).not.toContain(slow)
+})
+
+test('a message waits for a busy worker while the only idle one is behind a jammed link, and no longer', async () => {
+  const hub = await begin({ shards: 1 })
+  const [far] = others(hub)
+  const jobs = defineQueue<number>('jobs')
+  const queue = scene.application([hub]).troupe.queue(jobs)
+  const handled: number[] = []
+  queue.work(() => new Promise(() => {}))
+  await scene.settled(queue.send(0))
+  scene
+    .application([far])
+    .troupe.queue(jobs)
+    .work(({ value }) => void handled.push(value))
+  await scene.pass(1000)
+  setRoundTrip(far, 1500)
+  await scene.pass(8000)
+  await scene.settled(queue.send(1))
+  await scene.pass(5000)
+  expect(handled).toEqual([])
+  setRoundTrip(far, 0)
+  await scene.pass(5000)
+  expect(handled).toEqual([1])
 })
 
 test('a leader hands over if its link is thin, although its writes do not fill it', async () => {

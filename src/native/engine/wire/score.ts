@@ -68,3 +68,8 @@ export function readScore(reader: ByteReader): ToldScore {
     farPeer: (reader.text() as NodeId) || undefined,
   }
 }
+
+/** Whether a node is slow for all others, and not because of one link. */
+export function isSlowItself({ standing, farPeer }: Score): boolean {
+  return standing === STANDING.slow && farPeer === undefined
+}

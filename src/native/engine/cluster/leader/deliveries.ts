@@ -101,7 +101,7 @@ export class Deliveries {
     rotation.consumers.push(consumer)
     source.open(id, {
       credit: (messages) => this.#credit(consumer, messages | 0),
-      resume: () => {},
+      resume: () => this.#serve(rotation),
       close: () => this.#close(consumer),
     })
     this.#consumers.add(consumer)
@@ -710,7 +710,7 @@ class Rotation {
     this.opening = new DueTimer(ports, () => opened(this))
   }
 
-  /** A consumer behind a slow or silent node gets only the messages for which no other has room. */
+  /** A consumer behind a slow node gets only the messages for which no other has room. */
   next(): Consumer | undefined {
     const { consumers } = this
     let lagging: Consumer | undefined
@@ -719,19 +719,24 @@ class Rotation {
       const consumer = consumers[this.#turn]
       if (consumer?.hasRoom !== true) continue
       if (!consumer.source.isLagging) return consumer
-      lagging ??= consumer
+      if (this.#takes(consumer)) lagging ??= consumer
     }
     return lagging
   }
 
   /** Whether there is a consumer that is alive and not yet listed as waiting for room. */
   get wantsMore(): boolean {
-    return this.consumers.some((consumer) => !consumer.isSilent && !consumer.creditWindow.isWaiting(consumer))
+    return this.consumers.some((consumer) => this.#takes(consumer) && !consumer.creditWindow.isWaiting(consumer))
+  }
+
+  /** A message would be stuck behind a jammed or silent node, so it waits for any other consumer. */
+  #takes({ isSilent, source }: Consumer): boolean {
+    return !isSilent && !(source.isLate && this.consumers.some((other) => !other.isSilent && !other.source.isLate))
   }
 
   /** Lists the consumers as waiting, so that they get messages when they have room again. */
   wait(priority: number): void {
     this.priority = priority
-    for (const consumer of this.consumers) if (!consumer.isSilent) consumer.creditWindow.wait(consumer, priority)
+    for (const consumer of this.consumers) if (this.#takes(consumer)) consumer.creditWindow.wait(consumer, priority)
   }
 }

@@ -62,6 +62,8 @@ export class Source implements ReplyTarget {
   isOfBackups = false
   /** Whether the source is a node that is slow, jammed or silent. */
   isLagging = false
+  /** Whether that node is jammed or silent. */
+  isLate = false
 
   /**
    * @param send gets a view, which is valid only during the call

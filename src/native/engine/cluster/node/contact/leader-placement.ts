@@ -12,7 +12,8 @@ import type { Placed } from '../../../../format/sharding/placement.ts'
 import { homesOf } from '../../../../format/sharding/ranges.ts'
 import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
-import { STANDING } from '../../../wire/score.ts'
+import { isSlowItself, STANDING } from '../../../wire/score.ts'
+import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
 import type { Scores } from './scores.ts'
@@ -21,6 +22,8 @@ import type { Transport } from './transport.ts'
 
 /** The shortest time over which a node measures its load. */
 const SAMPLE_MS: Millis = 900
+/** A handover takes several round trips within one election timeout, so it may fail if one takes this part of that. */
+const HANDOVER_SHARE = 0.25
 /** How long a node relies on the decision that it has heard last. */
 const DECISION_MS: Millis = 3000
 
@@ -121,6 +124,17 @@ export class LeaderPlacement implements NodePart {
     return this.standingOf(node) + (isRelieved ? STANDING.slow + 1 : 0)
   }
 
+  /** Whether a peer still leads what it should hand over to this node, and its link may be too slow for that. */
+  #isOverdue(node: NodeId): boolean {
+    const { ports, settings } = this.#context
+    const score = this.#scores.of(node)
+    if (!isSlowItself(score) || this.#rankOf(node) !== STANDING.slow || this.#rankOf(ports.self) >= STANDING.wasSlow)
+      return false
+    const linkMs = score.ms - (Number.isFinite(score.syncMs) ? score.syncMs : 0)
+    const leads = ({ id, leader }: Group): boolean => leader === node && this.#isFree(id)
+    return linkMs > settings.timing.electionTimeoutMs * HANDOVER_SHARE && [...this.#groups.all.values()].some(leads)
+  }
+
   /** Whether no operator has chosen the leader of a group. */
   #isFree(id: GroupId): boolean {
     return this.#groups.placed(id)?.isChosen !== true && !this.#layout.homes.has(id)
@@ -155,6 +169,7 @@ export class LeaderPlacement implements NodePart {
     this.#isInDoubt = mayGather && meta?.isLeader !== true && clock.now() - this.#heardAt > DECISION_MS
     this.#decider = meta?.leader ?? this.#decider
     const near = leaders.filter((node) => node === self || this.#transport.liveness.isInContact(node))
+    this.#transport.liveness.overdue = [...this.#transport.peers].filter((node) => this.#isOverdue(node))
     const former = this.hub
     const hub = near.find((node) => node === this.#decider) ?? near[0]
     this.hub = mayGather && !this.#spreading.isSpread && !this.#isPaced ? hub : undefined

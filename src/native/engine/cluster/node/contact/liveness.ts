@@ -4,8 +4,8 @@
  * The network may carry data in one direction only. So a node tells each peer that it does not hear, and both then ask
  * other nodes instead of each other.
  *
- * A link is *jammed* if frames still arrive, but its round trip exceeds the election timeout. A leader behind it cannot
- * hand over, so its followers take it for silent. They do so only if they reach most nodes in time, because they
+ * A link is *jammed* if frames still arrive, but its round trip exceeds the election timeout, or if its node is slow and fails to
+ * hand over. The followers take a leader behind such a link for silent. They do so only if they reach most nodes in time, because they
  * could not elect another leader otherwise.
  */
 
@@ -31,7 +31,7 @@ const SILENCE_MS: Millis = 3 * NODE_HEARTBEAT_MS
 const ANSWER_MS: Millis = 2000
 /** After how long without a sign of a peer this node no longer waits for the peer's answers. */
 const PEER_TIMEOUT_MS: Millis = 1000
-/** How long the frames of a peer are late before its link is jammed. */
+/** How long the frames of a peer are late before its link is jammed, and in time before the jam ends. */
 const JAM_MS: Millis = 2000
 /** A node that uses leases asks its peers for their time once in this many heartbeats. */
 const BEATS_PER_READING = 2
@@ -47,6 +47,8 @@ interface Peer {
   /** Since when the frames of the peer come late, and since when that counts as a jam. Otherwise Infinity. */
   lateSince: Millis
   jammedSince: Millis
+  /** When the link last gave a reason for a jam. */
+  lateAt: Millis
   /** The time after a jam, in which no other one counts. Under too much load, each leader would jam its links. */
   readonly calm: CalmTime
   hasSpoken: boolean
@@ -71,6 +73,8 @@ interface Contacts {
 export class NodeLiveness implements Liveness {
   /** The score of this node, for peers that ask for its time. */
   score: Score = NO_SCORE
+  /** The peers with a very slow link that still lead groups which they should hand over. */
+  overdue: readonly NodeId[] = []
   readonly starvation: Starvation
   readonly outages: Outages = new Outages()
   readonly #clock: Clock
@@ -121,6 +125,7 @@ export class NodeLiveness implements Liveness {
       score: undefined,
       lateSince: Infinity,
       jammedSince: Infinity,
+      lateAt: -Infinity,
       calm: new CalmTime(),
       hasSpoken: false,
       unheardAt: -Infinity,
@@ -282,11 +287,14 @@ export class NodeLiveness implements Liveness {
     if (this.#peers.size > 1 && now - heardAt > SILENCE_MS) this.outages.note(heardAt, now)
   }
 
-  #reviewJam(peer: Peer): void {
+  #reviewJam(node: NodeId, peer: Peer): void {
     const now = this.#clock.now()
-    const isLate = !this.#isInTime(peer, now) && !peer.isLost && !this.#isDeaf(peer) && this.#reachesMost(now)
-    peer.lateSince = isLate ? Math.min(peer.lateSince, now) : Infinity
-    if (!isLate) peer.jammedSince = Infinity
+    const isOverdue = this.overdue.includes(node)
+    const isLate = (isOverdue || !this.#isInTime(peer, now)) && this.#reachesMost(now)
+    const begins = isLate && (isOverdue || !(peer.isLost || this.#isDeaf(peer)))
+    peer.lateSince = begins ? Math.min(peer.lateSince, now) : Infinity
+    if (isLate) peer.lateAt = now
+    if (now - peer.lateAt > JAM_MS) peer.jammedSince = Infinity
     else if (peer.jammedSince === Infinity && now - peer.lateSince >= JAM_MS && !peer.calm.lasts(now)) {
       peer.jammedSince = now
       peer.calm.begin(now)
@@ -297,7 +305,7 @@ export class NodeLiveness implements Liveness {
     const { isLost, isSteady, hasSpoken } = peer
     peer.hasSpoken = false
     peer.isLost = silentMs > PEER_TIMEOUT_MS
-    this.#reviewJam(peer)
+    this.#reviewJam(node, peer)
     peer.isSteady = silentMs <= SILENCE_MS && peer.jammedSince === Infinity
     if (peer.isLost) this.#contacts.complain(node)
     else if (!hasSpoken) this.#contacts.beat(node)

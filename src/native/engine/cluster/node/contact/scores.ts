@@ -6,7 +6,7 @@
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
-import { NO_SCORE, type Score, STANDING, type ToldScore } from '../../../wire/score.ts'
+import { isSlowItself, NO_SCORE, type Score, STANDING, type ToldScore } from '../../../wire/score.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
 import { CalmTime } from './calm-time.ts'
@@ -150,9 +150,4 @@ export class Scores implements NodePart {
 
 function isClearlyWorse(ms: Millis, otherMs: Millis): boolean {
   return ms > 2 * otherMs + MARGIN_MS
-}
-
-/** Whether a node is slow for all others, and not because of one link. */
-export function isSlowItself({ standing, farPeer }: Score): boolean {
-  return standing === STANDING.slow && farPeer === undefined
 }

@@ -20,7 +20,7 @@ import {
   readWatchRequest,
 } from '../../../../format/wire/request.ts'
 import { TROUBLE } from '../../../../format/wire/topology.ts'
-import { STANDING } from '../../../wire/score.ts'
+import { isSlowItself, STANDING } from '../../../wire/score.ts'
 import { READS } from '../../group/reads.ts'
 import type { MajorityClock } from '../../leader/majority-clock.ts'
 import type { Members } from '../../member/members.ts'
@@ -32,7 +32,6 @@ import { LEFT, LOADING, leaderHint, refusal, unknownOperation } from '../../stre
 import { type ReplyTarget, Source } from '../../stream/source.ts'
 import type { LeaderPlacement } from '../contact/leader-placement.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
-import { isSlowItself } from '../contact/scores.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
 import { holdBack, withBackups } from './first-start.ts'
 import { ForwardedIntents } from './forwarded-intents.ts'
@@ -144,8 +143,14 @@ export class NodeRouter implements NodePart {
 
   #markLagging(): void {
     const { scores, transport } = this.#parts
-    for (const [node, source] of this.#peers)
-      source.isLagging = isSlowItself(scores.of(node)) || !transport.liveness.isPrompt(node)
+    for (const [node, source] of this.#peers) {
+      const wasLate = source.isLate
+      source.isLate = !transport.liveness.isPrompt(node)
+      source.isLagging = source.isLate || isSlowItself(scores.of(node))
+      if (!wasLate || source.isLate || source.isCongested) continue
+      source.resume()
+      this.#ports.schedule()
+    }
   }
 
   contactLost(node: NodeId): void {
