@@ -27,7 +27,7 @@ export const LOCKS = [
   },
   {
     name: 'take a write whose lock is fenced',
-    file: 'native/engine/machine/shard/shard.js',
+    file: 'native/engine/machine/shard/commands.js',
     find: 'passes = isCommitted(outcome.status);',
     replace: 'passes = true;',
     seeds: 20,

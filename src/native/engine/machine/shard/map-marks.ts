@@ -6,7 +6,6 @@ import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { MapMark } from '../../../../contract/contract.ts'
 import { COMMAND_HEAD_BYTES, expectEnd, QUERY, readCondition, STATUS } from '../../../format/command/command.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
-import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import {
   BARRED,
   DATE_BYTES,
@@ -54,16 +53,16 @@ export class MapMarkTable implements Table {
   }
 
   run(task: Task): void {
-    const { kind, level } = task
-    if (level >= LOSSLESS_LEVEL && kind === MARK_COMMAND.mark) this.#mark(task)
-    else if (level >= LOSSLESS_LEVEL && kind === MARK_COMMAND.convey) this.#convey(task)
-    else if (level >= STRICT_LEVEL && kind === MARK_COMMAND.conveySince) this.#conveySince(task)
+    const { kind } = task
+    if (kind === MARK_COMMAND.mark) this.#mark(task)
+    else if (kind === MARK_COMMAND.convey) this.#convey(task)
+    else if (kind === MARK_COMMAND.conveySince) this.#conveySince(task)
     else setOutcome(task.outcome, STATUS.unsupported)
   }
 
-  check({ kind, level, reader, end, outcome }: Task): void {
+  check({ kind, reader, end, outcome }: Task): void {
     setOutcome(outcome, STATUS.unsupported)
-    if (kind !== MARK_COMMAND.expectStep || level < STRICT_LEVEL) return
+    if (kind !== MARK_COMMAND.expectStep) return
     const [map, step] = [reader.text(KEY_LIMIT_BYTES), reader.u53()]
     expectEnd(reader, end)
     setOutcome(outcome, this.#marks.get(map)?.step === step ? STATUS.ok : STATUS.fenced)

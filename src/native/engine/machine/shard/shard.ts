@@ -9,33 +9,22 @@ import {
   ANSWER_HEAD_BYTES,
   COMMAND,
   type CommandHead,
-  expectEnd,
-  isCommitted,
   isSettled,
   type Outcome,
   QUERY,
-  RESOLUTIONS,
   readHead,
   STATUS,
 } from '../../../format/command/command.ts'
-import { INTENT_COMMAND } from '../../../format/command/intent.ts'
-import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
-import { hasLifetime, KEY_COMMAND } from '../../../format/command/key.ts'
 import {
   CORRECTED_LEVEL,
   expectLevel,
   FIRST_LEVEL,
   LEVEL,
   type Level,
-  LOSSLESS_LEVEL,
   STRICT_LEVEL,
 } from '../../../format/command/level.ts'
-import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
-import { MIGRATION_COMMAND } from '../../../format/command/migration.ts'
 import { type Predecessor, takePredecessor, type WillTake } from '../../../format/command/predecessor.ts'
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
-import { readRestore } from '../../../format/command/restore.ts'
-import { forEachPart } from '../../../format/command/transaction.ts'
 import { type AdoptBlock, type ColdStore, isDamagedBlock } from '../../records/cold-store.ts'
 import { KeyHash } from '../../records/key-hash.ts'
 import type { Claim } from '../intent/claims.ts'
@@ -47,18 +36,17 @@ import type { DamagePolicy } from '../key-value/salvage.ts'
 import type { FrozenState, Machine, ReplySink, Restoration } from '../machine.ts'
 import { isAboutShard, isMigrationQuery, MigrationAnswers } from '../migration/answers.ts'
 import { barsCommand, barsQuery, isAwaited } from '../migration/gate.ts'
-import { runLoad, runPause } from '../migration/load.ts'
 import type { CalendarState } from '../table/calendar.ts'
 import type { LeaderView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import type { Executor } from '../table/on-calendar.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
 import { setOutcome } from '../table/reply.ts'
-import { TABLE, type Task, tableOf } from '../table/table.ts'
+import { TABLE, tableOf } from '../table/table.ts'
 import { runApart, runTogether, writeOutcome } from './bundle.ts'
+import { hasCommand, isForAnyKeys, runCommand, type ShardParts, type ShardTask, tableFor } from './commands.ts'
 import { foreseeSets } from './forecast.ts'
 import { encodeImage, ImageLoader } from './image.ts'
-import { laneNameOf, type OutboxTable } from './outbox.ts'
 import { ShardRestore } from './restore.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
 import type { ShardSession } from './session.ts'
@@ -77,8 +65,6 @@ export interface ShardLimits extends MachineLimits {
 
 /** How many expired keys an entry removes: a few, and for each of its commands two more, so that no writer outruns it. */
 const [EXPIRED_OF_ENTRY, EXPIRED_OF_COMMAND] = [64, 2]
-/** The commands that end intents, which a range shard takes whichever keys it owns. */
-const ENDING_INTENTS: ReadonlySet<number> = new Set([COMMAND.carry, INTENT_COMMAND.abort, INTENT_COMMAND.drain])
 const ANONYMOUS_HEAD: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
 const NO_SECRET: KeyHash = new KeyHash({ low: 0, high: 0 })
 export const SHARD_LIMITS: ShardLimits = { ...MACHINE_LIMITS, level: LEVEL }
@@ -101,12 +87,13 @@ export class Shard implements Machine {
   /** The highest level of an executed entry; 1 until an entry of level 3 or higher was executed. */
   #level: Level = FIRST_LEVEL
   readonly #restore: ShardRestore
+  readonly #parts: ShardParts
   // The head of the present command. One object is reused, to avoid allocations.
   readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
   readonly #predecessor: Predecessor = { sequence: 0, needsRoom: false }
   readonly #outcome: Outcome = { status: 0, revision: 0, extra: undefined }
   readonly #nothing: ByteReader = new ByteReader(NO_BYTES)
-  readonly #task: { -readonly [Field in keyof Task]: Task[Field] } = {
+  readonly #task: ShardTask = {
     kind: 0,
     reader: this.#nothing,
     end: 0,
@@ -139,14 +126,24 @@ export class Shard implements Machine {
     this.#keyValue = new KeyValue(this.changes, this.#hash, cold, limits.damage)
     this.#sessions = new ShardSessions(limits)
     this.#tables = new Tables(this.#keyValue, this.#pieces, limits, cold)
+    const reach = (time: LeaderMicros): LeaderMicros => {
+      this.#time = Math.max(this.#time, time)
+      return this.#time
+    }
     this.#restore = new ShardRestore({
       state: () => ({ keyValue: this.#keyValue, tables: this.#tables, pieces: this.#pieces }),
       clear: () => this.#clear(),
       changed: () => this.changes.reset(this.#keyValue.revision),
-      reached: (time) => {
-        this.#time = Math.max(this.#time, time)
-      },
+      reached: reach,
     })
+    this.#parts = {
+      restore: this.#restore,
+      run: (kind, reader, end) => this.#run(kind, reader, end),
+      runForeign: (kind, reader, end) => this.#runForeign(kind, reader, end),
+      sessions: () => this.#sessions,
+      time: () => this.#time,
+      reach,
+    }
   }
 
   get time(): LeaderMicros {
@@ -445,7 +442,8 @@ export class Shard implements Machine {
     try {
       readHead(batch.reader, head)
       if (this.#task.level >= STRICT_LEVEL && this.#isEarly(head)) this.#fail(STATUS.early)
-      else if (head.kind === COMMAND.bundle && this.#task.level >= LOSSLESS_LEVEL) this.#executeBundle(head, batch)
+      else if (head.kind === COMMAND.bundle && hasCommand(this.#task.level, COMMAND.bundle))
+        this.#executeBundle(head, batch)
       else this.#executeOne(head, batch)
     } catch (error) {
       this.#failWith(error)
@@ -554,91 +552,20 @@ export class Shard implements Machine {
 
   /** Refuses a command for keys that another shard owns. The session has already told whether it ran here before. */
   #admits(kind: number, { reader, end }: Pick<BatchReader, 'reader' | 'end'>): boolean {
-    if (tableOf(kind) === TABLE.interval || kind === MARK_COMMAND.mark) return true
-    if (kind === MIGRATION_COMMAND.mark || kind === MIGRATION_COMMAND.load) return true
-    if (kind === COMMAND.skip && this.#task.level >= STRICT_LEVEL) return true
-    if (ENDING_INTENTS.has(kind) && this.#task.level >= LOSSLESS_LEVEL) return true
+    if (isForAnyKeys(kind, this.#task.level)) return true
     this.#fail(this.#tables.intervals.admission(kind, reader, end))
     return this.#outcome.status === STATUS.ok
   }
 
   #run(kind: number, reader: ByteReader, end: number): void {
-    if (kind === COMMAND.set) this.#keyValue.set(reader, end, this.#time, this.#outcome)
-    else if (kind === COMMAND.delete) this.#keyValue.delete(reader, end, this.#time, this.#outcome)
-    else if (kind === COMMAND.splice && this.#task.level >= CORRECTED_LEVEL)
-      this.#keyValue.splice(reader, end, this.#time, this.#outcome)
-    else if (kind === COMMAND.clear && this.#task.level >= CORRECTED_LEVEL)
-      this.#keyValue.clear(this.#taskOf(kind, reader, end))
-    else if (hasLifetime(kind) && this.#task.level >= LOSSLESS_LEVEL)
-      this.#keyValue.operate(this.#taskOf(kind, reader, end))
-    else if (kind === KEY_COMMAND.evict && this.#task.level >= LOSSLESS_LEVEL)
-      this.#keyValue.dropKeys(this.#taskOf(kind, reader, end))
-    else if (kind === INTERVAL_COMMAND.seal && this.#tables.intents.drains(this.#time)) this.#fail(STATUS.waiting)
-    else if (kind === INTERVAL_COMMAND.take) this.#take(reader, end)
-    else if (kind === INTERVAL_COMMAND.sessions)
-      this.#tables.intervals.adopt(this.#taskOf(kind, reader, end), this.#sessions.dated)
-    else if (tableOf(kind) !== TABLE.machine) this.#tableOf(kind).run(this.#taskOf(kind, reader, end))
-    else if (kind === COMMAND.transaction) this.#transact(reader, end)
-    else if (kind === COMMAND.resolve) this.#resolve(reader, end)
-    else if (kind === COMMAND.endSession && this.#task.level >= CORRECTED_LEVEL) this.#endSession(reader, end)
-    else if (kind === COMMAND.refuse) this.#fail(STATUS.fenced)
-    else if (kind === COMMAND.carry && this.#task.level >= CORRECTED_LEVEL)
-      runCarried(this.#taskOf(kind, reader, end), this.#tables.outbox, this.#runForeign)
-    else if (kind === COMMAND.relay) runRelayed(this.#taskOf(kind, reader, end), this.#tables.outbox, this.#runForeign)
-    else if (kind === COMMAND.restore && this.#task.level >= CORRECTED_LEVEL) this.#restorePart(reader, end)
-    else this.#runRare(this.#taskOf(kind, reader, end))
-  }
-
-  #runRare(task: Task): void {
-    const { kind, level } = task
-    if (kind === MIGRATION_COMMAND.mark && level >= LOSSLESS_LEVEL) this.#tables.migration.run(task)
-    else if (kind === MIGRATION_COMMAND.load && level >= LOSSLESS_LEVEL)
-      runLoad(this.#tables, task, (part, reader, end) => this.#run(part, reader, end))
-    else if (kind === MIGRATION_COMMAND.pause && level >= STRICT_LEVEL)
-      runPause(this.#tables, task, (part, reader, end) => this.#run(part, reader, end))
-    else if (kind === COMMAND.skip && level >= STRICT_LEVEL) this.#restore.skip(task)
-    else this.#tables.outbox.run(task)
-  }
-
-  /** Takes an interval, and with it the time of its last owner, whose clock may be ahead. */
-  #take(reader: ByteReader, end: number): void {
-    const task = this.#taskOf(INTERVAL_COMMAND.take, reader, end)
-    if (task.level < CORRECTED_LEVEL) this.#tableOf(task.kind).run(task)
-    else this.#task.time = this.#time = Math.max(this.#time, this.#tables.intervals.take(task))
-  }
-
-  /** Executes a transaction: see `native/format/command/transaction.ts`. */
-  #transact(reader: ByteReader, end: number): void {
-    const outcome = this.#outcome
-    const start = reader.at
-    let passes = true
-    forEachPart(reader, end, (kind, partEnd) => {
-      if (!passes) return
-      const task = this.#taskOf(kind, reader, partEnd)
-      if (this.#isOfMaps(kind)) this.#keyValue.check(task)
-      else this.#tableOf(kind).check(task)
-      passes = isCommitted(outcome.status)
-    })
-    if (!passes) return
-    reader.at = start
-    forEachPart(reader, end, (kind, partEnd) => {
-      const task = this.#taskOf(kind, reader, partEnd)
-      if (this.#isOfMaps(kind)) this.#keyValue.apply(task)
-      else this.#tableOf(kind).apply(task)
-    })
-  }
-
-  #isOfMaps(kind: number): boolean {
-    if (kind === COMMAND.expectRange) return this.#task.level >= STRICT_LEVEL
-    if (kind === COMMAND.splice || kind === COMMAND.expect) return this.#task.level >= CORRECTED_LEVEL
-    return kind === COMMAND.set || kind === COMMAND.delete || (hasLifetime(kind) && this.#task.level >= LOSSLESS_LEVEL)
+    runCommand(this.#taskOf(kind, reader, end), this.#tables, this.#parts)
   }
 
   /**
    * Runs a command from another shard. Any result counts as executed, even `malformed`, so that the next command does
    * not wait.
    */
-  readonly #runForeign = (kind: number, reader: ByteReader, end: number): void => {
+  #runForeign(kind: number, reader: ByteReader, end: number): void {
     try {
       const { migration } = this.#tables
       if (tableOf(kind) === TABLE.machine) this.#fail(STATUS.unsupported)
@@ -652,40 +579,15 @@ export class Shard implements Machine {
   }
 
   #tableOf(kind: number): Executor {
-    return this.#tables.of(kind, this.#task.level)
+    return tableFor(this.#tables, kind, this.#task.level)
   }
 
-  #taskOf(kind: number, reader: ByteReader, end: number): Task {
+  #taskOf(kind: number, reader: ByteReader, end: number): ShardTask {
     const task = this.#task
     task.kind = kind
     task.reader = reader
     task.end = end
     return task
-  }
-
-  #resolve(reader: ByteReader, end: number): void {
-    const session = reader.u53()
-    const sequence = reader.u53()
-    expectEnd(reader, end)
-    this.#tables.intents.cancel(session, sequence)
-    const resolution = this.#sessions.resolve(session, sequence, this.#task)
-    this.#outcome.status = STATUS.ok
-    this.#outcome.revision = RESOLUTIONS.indexOf(resolution)
-  }
-
-  #endSession(reader: ByteReader, end: number): void {
-    const session = reader.u53()
-    expectEnd(reader, end)
-    setOutcome(this.#outcome, this.#sessions.dated.end(session) ? STATUS.ok : STATUS.absent)
-  }
-
-  #restorePart(reader: ByteReader, end: number): void {
-    const step = readRestore(reader, end)
-    this.#fail(STATUS.unsupported)
-    if (step === undefined) return
-    expectEnd(reader, end)
-    const { status, revision } = this.#restore.run(step, this.#task)
-    setOutcome(this.#outcome, status, revision)
   }
 
   /** Replaces the state by an empty one, whose revisions go on. */
@@ -724,50 +626,4 @@ export class Shard implements Machine {
     writeOutcome(reply, this.#outcome)
     return reply.bytes
   }
-}
-
-/** The task of the outer command. The inner one sees its `source`. */
-type OuterTask = Task & { source?: number }
-
-/** Runs the inner command, and sets the outcome of the task. */
-type Run = (kind: number, reader: ByteReader, end: number) => void
-
-/** Executes a command from the outbox of a shard whose log entries are below level 3; see `OutboxTable`. */
-function runRelayed(task: OuterTask, outbox: OutboxTable, run: Run): void {
-  const { reader, end, outcome } = task
-  const shard = reader.u32()
-  const sequence = reader.u53()
-  const kind = reader.u8()
-  const source = { shard, name: laneNameOf(kind, reader) }
-  task.source = shard
-  const next = outbox.nextOf(source)
-  if (sequence !== next || outbox.exceedsLimit(source)) {
-    setOutcome(outcome, sequence < next ? STATUS.duplicate : STATUS.conflict, next)
-    return
-  }
-  run(kind, reader, end)
-  if (outcome.status === STATUS.full) return
-  outbox.admit(source)
-  setOutcome(outcome, STATUS.ok, sequence)
-}
-
-/** Executes a command from the outbox of another shard, once and in the order of its lane; see `Inbox`. */
-function runCarried(task: OuterTask, { inbox }: OutboxTable, run: Run): void {
-  const { reader, end, outcome } = task
-  const shard = reader.u32()
-  inbox.settle(shard, reader.u53())
-  const sequence = reader.u53()
-  const previous = reader.u53()
-  const kind = reader.u8()
-  const source = { shard, name: laneNameOf(kind, reader) }
-  task.source = shard
-  if (!inbox.isNext(source, { sequence, previous }, task.level)) {
-    const last = inbox.lastOf(source)
-    setOutcome(outcome, sequence <= last ? STATUS.duplicate : STATUS.conflict, last)
-    return
-  }
-  run(kind, reader, end)
-  if (outcome.status === STATUS.full) return
-  inbox.admit(source, sequence)
-  setOutcome(outcome, STATUS.ok, sequence)
 }

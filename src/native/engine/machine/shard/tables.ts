@@ -2,22 +2,8 @@
 
 import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { BINDING_COMMAND } from '../../../format/command/binding.ts'
 import { STATUS } from '../../../format/command/command.ts'
-import { INTENT_COMMAND } from '../../../format/command/intent.ts'
-import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
-import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import {
-  CORRECTED_LEVEL,
-  FIRST_LEVEL,
-  type Level,
-  LOSSLESS_LEVEL,
-  STANDBY_LEVEL,
-  STRICT_LEVEL,
-} from '../../../format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
-import { SCHEDULE_COMMAND } from '../../../format/command/schedule.ts'
-import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
+import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { IntentTable } from '../intent/intent.ts'
 import { GUARD_TABLE } from '../key-value/guards.ts'
@@ -41,46 +27,6 @@ import { MapMarkTable } from './map-marks.ts'
 import { OutboxTable } from './outbox.ts'
 
 const TYPES: number = Math.max(MIGRATION_TABLE, GUARD_TABLE) + 1
-
-/** The kinds of commands that came with level 2. */
-const LEVEL_2_KINDS: ReadonlySet<number> = new Set([
-  QUEUE_COMMAND.queueDelete,
-  QUEUE_COMMAND.confirm,
-  TOPIC_COMMAND.topicDelete,
-  TOPIC_COMMAND.topicConfirm,
-])
-/** The kinds of commands that came with level 3. */
-const LEVEL_3_KINDS: ReadonlySet<number> = new Set([
-  QUEUE_COMMAND.startFlow,
-  QUEUE_COMMAND.postpone,
-  QUEUE_COMMAND.discard,
-  QUEUE_COMMAND.childLost,
-  QUEUE_COMMAND.forget,
-  QUEUE_COMMAND.sendAll,
-  QUEUE_COMMAND.acknowledgeAll,
-  TOPIC_COMMAND.groupKeep,
-  TOPIC_COMMAND.groupDelete,
-  LEASE_COMMAND.leaseRemaining,
-  SCHEDULE_COMMAND.schedulePut,
-  ...Object.values(INTERVAL_COMMAND),
-])
-/** The kinds of commands that came with level 4. */
-const LEVEL_4_KINDS: ReadonlySet<number> = new Set([
-  ...Object.values(INTENT_COMMAND),
-  ...Object.values(BINDING_COMMAND),
-])
-/** The kinds of commands that came with level 5. */
-const LEVEL_5_KINDS: ReadonlySet<number> = new Set([LEASE_COMMAND.tie, TOPIC_COMMAND.withdraw])
-/** The kinds of commands that came with level 6. */
-const LEVEL_6_KINDS: ReadonlySet<number> = new Set([QUEUE_COMMAND.purgeKey, QUEUE_COMMAND.hold])
-
-/** The level that introduced each kind of command, indexed by kind. */
-const LEVEL_OF_KIND: Readonly<Uint8Array> = Uint8Array.from({ length: 256 }, (_, kind) => {
-  if (LEVEL_6_KINDS.has(kind)) return STANDBY_LEVEL
-  if (LEVEL_5_KINDS.has(kind)) return STRICT_LEVEL
-  if (LEVEL_4_KINDS.has(kind)) return LOSSLESS_LEVEL
-  return LEVEL_3_KINDS.has(kind) ? CORRECTED_LEVEL : LEVEL_2_KINDS.has(kind) ? 2 : FIRST_LEVEL
-})
 
 export class Tables implements LeaderView {
   /** The level of the log entry that is being executed. */
@@ -108,7 +54,6 @@ export class Tables implements LeaderView {
   readonly #byType: readonly Table[]
   readonly keyValue: KeyValue
   readonly #cold: ColdStore | undefined
-  readonly #unknown: Table = new EmptyTable(TYPES)
 
   constructor(keyValue: KeyValue, pieces: PieceStore, limits: MachineLimits, cold?: ColdStore) {
     this.keyValue = keyValue
@@ -255,12 +200,9 @@ export class Tables implements LeaderView {
     return this.#byType[tableOf(kind)] ?? this.outbox
   }
 
-  /**
-   * Returns the table for a command in an entry of this level. For kinds that the level lacks, this is a table that
-   * answers `unsupported`.
-   */
-  of(kind: number, level: Level): Executor {
-    const table = (LEVEL_OF_KIND[kind] ?? FIRST_LEVEL) > level ? this.#unknown : this.asked(kind)
+  /** Returns the table for a command. */
+  of(kind: number): Executor {
+    const table = this.asked(kind)
     return this.#isOnCalendar(table) ? onCalendar(table) : table
   }
 
@@ -311,3 +253,6 @@ class EmptyTable implements Table {
     )
   }
 }
+
+/** Answers every command with `unsupported`. */
+export const UNKNOWN_TABLE: Executor = new EmptyTable(TYPES)
