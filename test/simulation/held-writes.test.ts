@@ -118,7 +118,7 @@ test('asking for the outcome of an aborted set cancels only that set, and not th
   const abort = new AbortController()
   let deliver = (): void => {}
   vi.spyOn(Link.prototype, 'send').mockImplementationOnce(function (this: Link, operation) {
-    operation.link = this
+    operation.send(this, 0)
     deliver = () => this.send(operation)
   })
   const other = map.set('z', 2)
@@ -178,7 +178,7 @@ test.each([
   vi.spyOn(Link.prototype, 'send').mockImplementationOnce(function (this: Link, write) {
     const router = admit.mock.contexts[0] as Router
     const reply = { id: 0, status: REPLY.refused, bytes: refusal('OVERLOADED', 'the node is full') }
-    write.link = this
+    write.send(this, 0)
     refuse = () =>
       fate === 'is refused'
         ? router.notAnswered(this, write, reply)

@@ -58,8 +58,7 @@ export interface NativeDriver extends CompleteDriver {
  * sent rejects with `OUTCOME_UNKNOWN`, whose `cause` is the signal's reason. Values handed in must not change until the
  * call settles; values handed out are views of the frames that brought them.
  */
-export function nativeDriver(options: NativeDriverOptions): NativeDriver {
-  const router = new Router(options)
+export function nativeDriver(options: NativeDriverOptions, router: Router = new Router(options)): NativeDriver {
   const maps = new NativeMaps(router, new GuardedWrites(router))
   if (router.invariants !== undefined) new ReadBackCheck(router, router.invariants)
   const topics = lazy(() => new NativeTopics(router))

@@ -48,7 +48,7 @@ export class EventualWatch implements Subscriber {
   #find(): void {
     const operation = new Operation(FIND_NODE, {})
     this.#leave = () => {
-      if (operation.isAdmitted) this.#router.reject(operation, this.#router.closedError)
+      if (operation.state !== 'new') this.#router.reject(operation, this.#router.closedError)
     }
     this.#router.submit(operation, ENDLESS).then(
       (link) => this.#open(link),

@@ -50,7 +50,7 @@ export class RangedMaps {
   submit<Answer>(operation: Operation<Answer>, options: CallOptions, written?: readonly string[]): Promise<Answer> {
     operation.ordered = written
     const answer = this.#router.submit(operation, options)
-    if (!operation.isAdmitted || this.#router.routes.ranges.length > 0) return answer
+    if (operation.state === 'new' || this.#router.routes.ranges.length > 0) return answer
     this.#firstRange.askFor(operation, answer)
     // With two reactions, `answer` cannot find its caller. A handle finds it from this promise.
     return answer.then()

@@ -57,25 +57,23 @@ export class Admission {
 
   /** Adds an operation regardless of the limits. */
   add(operation: Operation<unknown>, timeout: Millis): void {
-    this.#count += operation.calls
-    this.#bytes += operation.bytes
-    operation.number = this.#admitted + 1
+    this.#begin(operation, this.#admitted + 1, timeout, this.#clock.now())
     this.#admitted += operation.calls
-    const now = this.#clock.now()
-    operation.timeout = Math.ceil(timeout)
-    if (timeout === Number.POSITIVE_INFINITY) operation.endlessSince = now
-    this.#deadlines.add(operation, timeout, now)
   }
 
   /** Adds a part of a bundle that has just ended. The part keeps its number and its deadline. */
   adopt(part: Operation<unknown>): void {
-    this.#count++
-    this.#bytes += part.bytes
-    this.#deadlines.add(part, part.timeout, part.startedAt)
+    this.#begin(part, part.number, part.timeout, part.startedAt)
+  }
+
+  #begin(operation: Operation<unknown>, number: number, timeout: Millis, since: Millis): void {
+    this.#count += operation.calls
+    this.#bytes += operation.bytes
+    operation.admit(number, timeout, since)
+    this.#deadlines.add(operation, timeout, since)
   }
 
   ended(operation: Operation<unknown>): void {
-    operation.isDone = true
     this.#deadlines.remove(operation)
     this.#count -= operation.calls
     this.#bytes -= operation.bytes

@@ -161,7 +161,7 @@ class Bundle<Answer> {
     }
     const failed = (error: unknown): void => {
       // The limits of the driver may have room for some calls, although they have none for all.
-      if (!operation.isAdmitted) this.#sendEach(body, ports, timeout)
+      if (operation.state === 'new') this.#sendEach(body, ports, timeout)
       else if (error instanceof Unbundled)
         this.#sendEach(body, ports, Math.max(0, operation.deadline - ports.clock.now()))
       else for (const caller of callers) caller.reject(error)

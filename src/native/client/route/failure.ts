@@ -53,7 +53,7 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
       },
     )
   }
-  if (operation.ordered !== undefined && (operation.isBehind || operation.turns === undefined))
+  if (operation.ordered !== undefined && (operation.state === 'behind' || operation.turns === undefined))
     return lateError(operation, `${when}: an earlier write to the same key is still under way`)
   if (operation.shard < 0 && (isRanged(operation.map) || operation.verb === RANGES_READY))
     return new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')

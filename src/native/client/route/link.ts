@@ -203,8 +203,8 @@ export class Link implements Carrier {
   }
 
   send(operation: Operation<unknown>): void {
-    operation.link = this
-    this.#operations.add(operation, this.#nextId())
+    operation.send(this, this.#nextId())
+    this.#operations.add(operation)
     if (this.#check === undefined) this.#checkLater()
     const start = this.#open(operation.requestId, operation.verb.operation, operation.shard)
     operation.verb.encode(this.#writer, operation)
@@ -484,12 +484,8 @@ export class Link implements Carrier {
     this.#check?.cancel()
     const operations = this.operations()
     const streams = [...this.#streams.values()]
-    for (const { requestId } of operations) this.#operations.delete(requestId)
     this.#streams.clear()
-    for (const operation of operations) {
-      operation.link = undefined
-      if (((operation.requestId - this.#lastSent) | 0) <= 0) operation.isExposed = true
-    }
+    for (const operation of operations) operation.recall(((operation.requestId - this.#lastSent) | 0) <= 0)
     this.#ports.handler.closed(this, operations)
     for (const sink of streams) sink.lost()
   }

@@ -9,6 +9,7 @@ import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import type { TracedCall } from '../../../telemetry/span.ts'
 import type { Lifetime } from '../../format/command/key.ts'
 import type { Level } from '../../format/command/level.ts'
+import { naming } from '../../format/command/predecessor.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
 import type { Turn } from './lane.ts'
 import type { ClientSession } from './session.ts'
@@ -167,9 +168,23 @@ export const NO_RECEIPT: Receipt = { guarantee: 'linearizable', shard: NO_SHARD,
 const NOTHING = new Uint8Array(0)
 
 /**
- * Invariant: `link` is set while a copy is under way on it, and its table then holds the operation as `requestId`.
- * Invariant: `parked` is set while the operation waits for a link, a leader, the topology or the end of the turn.
+ * The life cycle of an operation. Each waiting state is entered from `ready`, and leads back to it or to `ended`.
+ *
+ * - `new`: not admitted. The operation is being made, was refused, or is a part of a bundle.
+ * - `ready`: the `SendQueue` is deciding on the next state. No operation stays ready until the next event.
+ * - `behind`: waits for an earlier operation in one of its lanes, whose end parks it until the end of the turn.
+ * - `parked`: waits in the set `parked` for a link, a leader, the topology or the end of the turn.
+ * - `sent`: a copy is under way on `link`, whose table holds the operation as `requestId`.
+ * - `paused`: waits for room in its queue, until the timer `pause` fires.
+ * - `late`: has too little time left to be sent, and waits for its deadline.
+ * - `ended`: has its answer or its error. This state is final.
  */
+type OperationState = 'new' | 'ready' | 'behind' | 'parked' | 'sent' | 'paused' | 'late' | 'ended'
+
+/** An operation as its transitions see it. Other files can only read the fields that are `readonly`. */
+type Changing = { -readonly [Field in keyof Operation<unknown>]: Operation<unknown>[Field] }
+
+/** The simulation checks the invariants of each state: see `testing/simulation/check/operations.ts`. */
 export class Operation<Answer> implements Expiring {
   /** Changes only between a read and the `stale` one in its place. */
   verb: Verb<Answer>
@@ -194,53 +209,51 @@ export class Operation<Answer> implements Expiring {
   /** The shard of the operation. For an operation with a key, {@link NO_SHARD} until the topology is known. */
   shard: number
   /** Whether the caller relies on the shard, so that only the caller can choose another one. */
-  isBound: boolean
+  readonly isBound: boolean
   /** The keys in whose lanes the operation stands, each once; see `WriteOrder`. */
   ordered: readonly string[] | undefined
   /** The keys that a transaction uses in its home. It stands in no lane, but its cancellation stands in theirs. */
   places: readonly Place[] | undefined
   /** The places of the operation in its lanes. */
   turns: readonly Turn<Operation<unknown>>[] | undefined
-  /** Whether the operation waits for an earlier one in one of its lanes. */
-  isBehind = false
   /** The write that the last copy of this one has named as its predecessor. */
   predecessor: Operation<unknown> | undefined
   /** Whether a message keeps its place while its queue is full, and is sent again. */
   awaitsRoom = false
   receipt: Receipt = NO_RECEIPT
-  /** The session of a write; undefined until the write is sent for the first time. */
-  source: ClientSession | undefined
-  session: SessionId
-  sequence = 0
-  acknowledged = 0
-
-  link: Carrier | undefined
-  requestId = 0
-  parked: Set<Operation<unknown>> | undefined
-  /** Whether the operation was sent before, and that copy may have been executed or still may be. */
-  isExposed = false
   /** Whether a node has answered that the shard has no leader. */
   isLeaderless = false
   /** Why a node could not answer yet. The operation is sent again. */
   delay: string | undefined
   /** How many times in a row a node named another one as the leader. */
   hops = 0
-  /** The timer of a pause that only this operation makes, and how many it has made. */
-  pause: Timer | undefined
-  pauses = 0
-  isDone = false
+
+  readonly state: OperationState = 'new'
   /** The number of the call: later calls of the driver have higher ones. */
-  number = 0
+  readonly number: number = 0
+  readonly link: Carrier | undefined
+  readonly requestId: number = 0
+  readonly parked: Set<Operation<unknown>> | undefined
+  readonly pause: Timer | undefined
+  /** How often the operation was paused. */
+  readonly pauses: number = 0
+  /** Whether the operation was sent before, and that copy may have been executed or still may be. */
+  readonly isExposed: boolean = false
+  /** The session of a write; undefined until the write is sent for the first time. */
+  readonly source: ClientSession | undefined
+  readonly session: SessionId = 0 as SessionId
+  readonly sequence: number = 0
+  readonly acknowledged: number = 0
 
   deadlineList: DeadlineList | undefined
   earlier: Expiring | undefined
   later: Expiring | undefined
-  timeout: Millis
+  readonly timeout: Millis
   /** The part of the caller's timeout that a refused bundle has used up. */
   spent: Millis = 0
   deadline: Millis = 0
   /** When an operation without a deadline began. */
-  endlessSince: Millis
+  readonly endlessSince: Millis
 
   signal: AbortSignal | undefined
   /** The trace of the call; undefined unless the call is traced. */
@@ -265,7 +278,6 @@ export class Operation<Answer> implements Expiring {
     this.maxAge = asked.maxAge ?? -1
     this.shard = asked.shard ?? NO_SHARD
     this.isBound = this.shard !== NO_SHARD
-    this.session = 0 as SessionId
     // With an initializer, V8 would box these numbers in all operations, once one operation has no deadline.
     this.timeout = 0
     this.endlessSince = 0
@@ -276,22 +288,104 @@ export class Operation<Answer> implements Expiring {
     return this.callers === undefined ? 1 : this.callers.length
   }
 
-  /** Gives a part of a bundle the state that it would have if it had been sent alone. */
-  inherit(bundle: Operation<unknown>, position: number): void {
+  /** From `new` to `ready`. */
+  admit(this: Changing, number: number, timeout: Millis, now: Millis): void {
+    enter(this, 'ready')
+    this.number = number
+    this.timeout = Math.ceil(timeout)
+    if (timeout === Number.POSITIVE_INFINITY) this.endlessSince = now
+  }
+
+  /** From `ready` to `behind`. */
+  hold(this: Changing): void {
+    enter(this, 'behind')
+  }
+
+  /** From `ready` or `behind` to `parked`. */
+  park(this: Changing, queue: Set<Operation<unknown>>): void {
+    enter(this, 'parked')
+    this.parked = queue.add(this)
+  }
+
+  /** From `ready` to `paused`. */
+  sleep(this: Changing, pause: Timer): void {
+    enter(this, 'paused')
+    this.pause = pause
+    this.pauses++
+  }
+
+  /** From `ready` to `late`. */
+  giveUp(this: Changing): void {
+    enter(this, 'late')
+  }
+
+  /** From `ready` to `sent`. */
+  send(this: Changing, link: Carrier, requestId: number): void {
+    enter(this, 'sent')
+    this.link = link
+    this.requestId = requestId
+  }
+
+  /**
+   * From any waiting state back to `ready`. The answer to a copy that is under way is ignored.
+   *
+   * @param isExposed whether that copy may have been executed, or still may be
+   */
+  recall(this: Changing, isExposed = false): void {
+    enter(this, 'ready')
+    this.link?.forget(this.requestId)
+    this.parked?.delete(this)
+    this.pause?.cancel()
+    this.link = this.parked = this.pause = undefined
+    this.isExposed ||= isExposed
+  }
+
+  /** From any state but `new` to `ended`. */
+  end(this: Changing): void {
+    this.recall()
+    enter(this, 'ended')
+    this.predecessor = undefined
+  }
+
+  /** Gives a write the fields of its head: its session and sequence, unless it has them, and what it tells the shard. */
+  identify(this: Changing, session: ClientSession): void {
+    if (this.source === undefined) {
+      this.source = session
+      this.name(session.id, session.nextSequence(this.parts?.length))
+    }
+    this.acknowledged = session.acknowledged
+    const { predecessor } = this
+    if (predecessor !== undefined)
+      this.acknowledged = naming(this, predecessor.sequence + (predecessor.parts?.length ?? 0), predecessor.awaitsRoom)
+  }
+
+  /** Sets the session and sequence of the request: those of this write, or of the one that it asks about. */
+  name(this: Changing, session: SessionId, sequence: number): void {
+    this.session = session
+    this.sequence = sequence
+  }
+
+  /** Lets the next copy be a new write with a new sequence. No earlier copy may be able to run. */
+  renew(this: Changing): void {
+    this.source = undefined
+    this.isExposed = false
+  }
+
+  /**
+   * Gives a part of a bundle the fields that it would have if it had been sent alone.
+   *
+   * @param isExposed whether the part may still be executed, although the bundle has its answer
+   */
+  inherit(this: Changing, bundle: Operation<unknown>, position: number, isExposed = false): void {
     this.shard = bundle.shard
     this.receipt = bundle.receipt
     this.number = bundle.number + position
     this.source = bundle.source
-    this.session = bundle.session
-    this.sequence = bundle.sequence + 1 + position
-    this.isExposed = bundle.isExposed
+    this.name(bundle.session, bundle.sequence + 1 + position)
+    this.isExposed = bundle.isExposed || isExposed
     this.timeout = bundle.timeout
     this.deadline = bundle.deadline
     this.endlessSince = bundle.endlessSince
-  }
-
-  get isAdmitted(): boolean {
-    return this.number > 0
   }
 
   /** When the application made the call. */
@@ -313,6 +407,11 @@ export class Operation<Answer> implements Expiring {
 /** Bytes of the object, its promise and its places in tables; measured roughly. */
 const OPERATION_BYTES = 256
 
+/** The callback of one operation may end another one that the `SendQueue` is about to move. That one stays ended. */
+function enter(operation: Changing, state: OperationState): void {
+  if (operation.state !== 'ended') operation.state = state
+}
+
 function ignore(): void {}
 
 function addBytes(sum: number, { bytes }: Operation<unknown>): number {
@@ -329,12 +428,6 @@ export const READY: Verb<readonly number[]> = {
 
 /** Like {@link READY}, but also waits for the first range shard. */
 export const RANGES_READY: Verb<readonly number[]> = { ...READY }
-
-/** Ignores the answer to the request that is under way. */
-export function detach(operation: Operation<unknown>): void {
-  operation.link?.forget(operation.requestId)
-  operation.link = undefined
-}
 
 /** Calls `task` as soon as all these operations have ended, and their callers were told. */
 export function afterAll(operations: readonly Operation<unknown>[], task: () => void): void {
@@ -353,12 +446,6 @@ export function afterAll(operations: readonly Operation<unknown>[], task: () => 
   }
 }
 
-/** Puts the operation into this queue. It must not be in another queue. */
-export function wait(operation: Operation<unknown>, queue: Set<Operation<unknown>>): void {
-  queue.add(operation)
-  operation.parked = queue
-}
-
 /** Sorts operations by the order of their calls, because an operation that was sent again has a newer request. */
 export function inOrder(operations: Operation<unknown>[]): Operation<unknown>[] {
   return operations.sort((a, b) => a.number - b.number)
@@ -368,6 +455,6 @@ export function inOrder(operations: Operation<unknown>[]): Operation<unknown>[] 
 export function takeAll(queue: Set<Operation<unknown>>): readonly Operation<unknown>[] {
   const all = inOrder([...queue])
   queue.clear()
-  for (const operation of all) operation.parked = undefined
+  for (const operation of all) operation.recall()
   return all
 }

@@ -39,8 +39,7 @@ export function cancellationsOf(write: Operation<unknown>): readonly Operation<u
   const sequences = parts?.map((_, at) => write.sequence + 1 + at) ?? [write.sequence]
   return sequences.map((sequence) => {
     const cancellation = new Operation(CANCEL, isBound ? { shard } : { map, key })
-    cancellation.session = write.session
-    cancellation.sequence = sequence
+    cancellation.name(write.session, sequence)
     return cancellation
   })
 }
@@ -51,8 +50,7 @@ export function askOutcome(router: Submitter, id: string, options: CallOptions):
     return Promise.reject(badArgument('operationId', 'the string in `error.details.operationId`', id))
   }
   const operation = new Operation(RESOLVE, { shard: asked?.shard ?? 0 })
-  operation.session = asked?.session ?? NO_SESSION
-  operation.sequence = asked?.sequence ?? 0
+  operation.name(asked?.session ?? NO_SESSION, asked?.sequence ?? 0)
   return router.submit(operation, options)
 }
 

@@ -33,10 +33,9 @@ export class RequestTable {
     return this.#lastId
   }
 
-  /** @param id the request id that `nextId` gave last */
-  add(operation: Operation<unknown>, id: number): void {
-    operation.requestId = id
-    this.#slots[id & (this.#slots.length - 1)] = operation
+  /** @param operation has the request id that `nextId` gave last */
+  add(operation: Operation<unknown>): void {
+    this.#slots[operation.requestId & (this.#slots.length - 1)] = operation
     this.#count++
     this.#calls += operation.calls
     if (this.#count * 2 > this.#slots.length) this.#grow()

@@ -159,6 +159,11 @@ export class Router implements LinkHandler, RetryPorts {
     return this.#state !== 'open'
   }
 
+  /** Returns a copy of the list of operations that are under way. */
+  operations(): readonly Operation<unknown>[] {
+    return this.#queue.admission.operations()
+  }
+
   /** Notes a promise whose error names its caller. */
   noted<Answer>(promise: Promise<Answer>): Promise<Answer> {
     this.lastCall.promise = promise
@@ -351,7 +356,7 @@ export class Router implements LinkHandler, RetryPorts {
     const abandon = (operation: Operation<unknown>): void =>
       this.reject(operation, closeError(operation, failed?.reason))
     this.#state = 'closing'
-    for (const operation of this.#queue.admission.operations())
+    for (const operation of this.operations())
       if (operation.verb.isRelease !== true) abandon(operation)
     for (const subscriber of this.subscribers) subscriber.driverClosed(this.closedError)
     const timer = scheduler.at(clock.now() + CLOSE_TIMEOUT_MS, () => this.#shut?.())
@@ -359,7 +364,7 @@ export class Router implements LinkHandler, RetryPorts {
       this.#shut = undefined
       timer.cancel()
       this.#state = 'shut'
-      for (const operation of this.#queue.admission.operations()) abandon(operation)
+      for (const operation of this.operations()) abandon(operation)
       this.#queue.admission.stop()
       this.own?.close()
       this.#queue.replacing.cancel()
@@ -424,7 +429,7 @@ export class Router implements LinkHandler, RetryPorts {
   #leaveCluster(): void {
     this.#topology = undefined
     for (const route of this.routes.toShards) route.reset()
-    for (const operation of this.#queue.admission.operations()) {
+    for (const operation of this.operations()) {
       if (operation.verb.isStandIn !== true && !(operation.verb.isWrite && operation.isExposed)) continue
       // No copy of the write can reach the new cluster, so later writes need not wait for its cancellation.
       this.order.leave(operation)

@@ -13,18 +13,16 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import { isSettled, STATUS } from '../../format/command/command.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { barError, decodeBar } from '../../format/command/migration.ts'
-import { naming } from '../../format/command/predecessor.ts'
 import { NO_SHARD, OPERATION, REPLY, type Reply } from '../../format/wire/request.ts'
 import { Admission } from './admission.ts'
 import { Bundler } from './bundle.ts'
 import { NO_ROOM, readRefusal, timeoutError, unknownOutcome } from './failure.ts'
 import type { Link } from './link.ts'
 import type { Links } from './links.ts'
-import { detach, Migrating, type Operation, RANGES_READY, READY, SendAgain, takeAll, wait } from './operation.ts'
+import { Migrating, type Operation, RANGES_READY, READY, SendAgain, takeAll } from './operation.ts'
 import type { OperationMeters } from './operation-meters.ts'
 import { cancellationsOf } from './outcome.ts'
 import { LAST_TRY_MS, PAUSES, RetryTimer, ROOM_PAUSES } from './retry-timer.ts'
-import type { ClientSession } from './session.ts'
 import type { ClientSessions } from './sessions.ts'
 import { type BundleVerb, ShardBundles } from './shard-bundles.ts'
 import type { ShardRoute, ShardRoutes } from './shard-route.ts'
@@ -155,7 +153,7 @@ export class SendQueue {
     } else if (!operation.isBound && verb !== RANGES_READY)
       operation.shard = routes.shardOf(operation.map, operation.key)
     if (!routes.isKnown || operation.shard === NO_SHARD) {
-      wait(operation, this.unplaced)
+      operation.park(this.unplaced)
       return undefined
     }
     const route = routes.at(operation.shard)
@@ -187,12 +185,13 @@ export class SendQueue {
       const setback = operation.turns?.[0]?.lane.setback
       operation.delay ??= setback?.delay
       operation.isLeaderless ||= setback?.isLeaderless === true
+      operation.giveUp()
       this.order.leave(operation)
       return false
     }
     const route = this.order.holds(operation) ? undefined : this.#routeOf(operation)
     if (route?.isTooLate(operation, now) !== true) return route !== undefined
-    wait(operation, route.parked)
+    operation.park(route.parked)
     return false
   }
 
@@ -216,7 +215,7 @@ export class SendQueue {
     const session = verb.isWrite && verb.isSentOnce !== true ? (operation.source ?? sessions.of(route)) : undefined
     operation.level = sessions.level
     if (!this.order.holdsOn(operation, link, session)) {
-      if (session !== undefined) identify(operation, session)
+      if (session !== undefined) operation.identify(session)
       link.send(operation)
     } else if (session === undefined && !link.isSilent)
       for (const other of links.open) if (other.isSilent) this.abandon(other)
@@ -227,7 +226,7 @@ export class SendQueue {
     const { clock, scheduler, random, routes, links } = this.#ports
     const route = routes.of(operation)
     operation.verb = operation.verb.fresh ?? operation.verb
-    wait(operation, route.parked)
+    operation.park(route.parked)
     if (route.pause !== undefined || links.open.length === 0) return
     route.pause = scheduler.at(clock.now() + route.nextPause(random), () => this.unpark(route))
   }
@@ -237,15 +236,15 @@ export class SendQueue {
     route.pause = undefined
     for (const operation of takeAll(route.parked)) {
       operation.hops = 0
-      if (route.isTooLate(operation, this.#ports.clock.now())) wait(operation, route.parked)
-      else if (!operation.isDone) this.send(operation)
+      if (route.isTooLate(operation, this.#ports.clock.now())) operation.park(route.parked)
+      else if (operation.state !== 'ended') this.send(operation)
     }
   }
 
   /** Sends the operations that waited for the topology or for a link. */
   resume(): void {
     const { routes, links } = this.#ports
-    for (const operation of takeAll(this.unplaced)) if (!operation.isDone) this.#place(operation)
+    for (const operation of takeAll(this.unplaced)) if (operation.state !== 'ended') this.#place(operation)
     for (const route of routes.all) {
       route.link ??= links.direct ? links.byNode(route.owner.leader) : undefined
       if (route.pause === undefined && route.parked.size > 0) this.unpark(route)
@@ -254,10 +253,7 @@ export class SendQueue {
 
   /** Sends operations again without waiting for their answers. A write happens once, however often it is sent. */
   resend(operations: readonly Operation<unknown>[]): void {
-    for (const operation of operations) {
-      operation.isExposed = true
-      detach(operation)
-    }
+    for (const operation of operations) operation.recall(true)
     for (const operation of operations) this.send(operation)
   }
 
@@ -317,7 +313,7 @@ export class SendQueue {
       sessions.forgotten(routes.of(operation), again.restart)
       if (operation.isExposed) this.reject(operation, forgottenError(operation))
       else {
-        operation.source = undefined
+        operation.renew()
         this.send(operation)
       }
     } else {
@@ -334,7 +330,7 @@ export class SendQueue {
   #replace(operation: Operation<unknown>, delay: string): void {
     this.#takeBack(operation)
     operation.delay = delay
-    wait(operation, this.unplaced)
+    operation.park(this.unplaced)
     this.replacing.retry(() => this.resume())
   }
 
@@ -344,26 +340,29 @@ export class SendQueue {
     const { clock, scheduler, random } = this.#ports
     this.#takeBack(operation)
     // The session keeps the refusal, so the next attempt needs a new sequence.
-    operation.source?.settle(operation.sequence)
-    if (operation.source !== undefined && operation.isExposed) operation.source.hasUnknownOutcome = true
-    operation.source = undefined
-    operation.isExposed = false
+    settleSequence(operation, false)
+    operation.renew()
     operation.delay = NO_ROOM
     const [now, lastTry] = [clock.now(), operation.deadline - LAST_TRY_MS]
-    const at = Math.min(now + withJitter(pauseLength(ROOM_PAUSES, operation.pauses++), random), lastTry)
-    if (now < lastTry) operation.pause = scheduler.at(at, () => this.send(operation))
+    const at = Math.min(now + withJitter(pauseLength(ROOM_PAUSES, operation.pauses), random), lastTry)
+    const wake = (): void => {
+      operation.recall()
+      this.send(operation)
+    }
+    if (now < lastTry) operation.sleep(scheduler.at(at, wake))
+    else operation.giveUp()
     return true
   }
 
   /** Handles a reply that is not an answer, such as a refusal; see `REPLY`. */
   notAnswered(link: Link, operation: Operation<unknown>, reply: Reply): void {
     const refusal = reply.status === REPLY.refused ? readRefusal(reply.bytes) : undefined
-    detach(operation)
-    if (reply.status === REPLY.notLeader) {
+    const isRedirected = reply.status === REPLY.notLeader
+    operation.recall(!isRedirected && refusal === undefined)
+    if (isRedirected) {
       this.#redirect(link, operation, new ByteReader(reply.bytes).text())
       return
     }
-    if (refusal === undefined) operation.isExposed = true
     operation.delay = refusal?.message
     const isFinal = refusal !== undefined && !operation.mayHaveHappened && operation.verb.fresh === undefined
     if (!isFinal || this.#ports.links.concernsOneNode(refusal)) {
@@ -404,7 +403,7 @@ export class SendQueue {
 
   /** Takes back an operation whose last copy had no effect. */
   #takeBack(operation: Operation<unknown>): void {
-    detach(operation)
+    operation.recall()
     this.order.joinShard(operation, this.#ports.routes.of(operation))
     this.order.setBack(operation)
   }
@@ -417,7 +416,7 @@ export class SendQueue {
 
   /** Ends an operation without an answer, unless it has ended. */
   reject(operation: Operation<unknown>, error: unknown): void {
-    if (operation.isDone) return
+    if (operation.state === 'ended') return
     const { mayHaveHappened } = operation
     if (mayHaveHappened || operation.verb.isStandIn === true) this.#cancel(operation)
     this.#finish(operation, mayHaveHappened)
@@ -441,34 +440,20 @@ export class SendQueue {
     operation.reject(error)
   }
 
-  /** @param isUnknown keeps the write's sequence open, so that the shard keeps the reply for a caller who asks for it */
   #finish(operation: Operation<unknown>, isUnknown: boolean): void {
-    const { source } = operation
-    detach(operation)
-    operation.parked?.delete(operation)
-    operation.parked = undefined
-    operation.pause?.cancel()
-    operation.predecessor = undefined
-    operation.isBehind = false
+    operation.end()
     this.admission.ended(operation)
     this.order.leave(operation)
-    if (source !== undefined && (isUnknown || operation.isExposed)) source.hasUnknownOutcome = true
-    if (!isUnknown) source?.settle(operation.sequence)
+    settleSequence(operation, isUnknown)
     if (this.admission.isEmpty) this.#ports.emptied()
   }
 }
 
-/** Gives a write the fields of its head: its session and sequence, unless it has them, and what it tells the shard. */
-function identify(write: Operation<unknown>, session: ClientSession): void {
-  if (write.source === undefined) {
-    write.source = session
-    write.session = session.id
-    write.sequence = session.nextSequence(write.parts?.length)
-  }
-  write.acknowledged = session.acknowledged
-  const { predecessor } = write
-  if (predecessor !== undefined)
-    write.acknowledged = naming(write, predecessor.sequence + (predecessor.parts?.length ?? 0), predecessor.awaitsRoom)
+/** @param isUnknown keeps the write's sequence open, so that the shard keeps the reply for a caller who asks for it */
+function settleSequence({ source, sequence, isExposed }: Operation<unknown>, isUnknown: boolean): void {
+  if (source === undefined) return
+  if (isUnknown || isExposed) source.hasUnknownOutcome = true
+  if (!isUnknown) source.settle(sequence)
 }
 
 /** How much of its timeout a write must have left when it has waited in a lane. */

@@ -57,7 +57,7 @@ export class ClientSessions {
   end({ session, shard }: ShardRoute, link: Link | undefined): void {
     if (session?.isOver !== true) return
     const operation = new Operation(END_SESSION, { shard })
-    operation.session = session.id
+    operation.name(session.id, 0)
     link?.send(operation)
   }
 

@@ -124,13 +124,13 @@ export class ShardBundles {
       const bundle = new Operation(verb, { map, shard, callers: parts, parts })
       const answered = (replies: Replies): void => this.#answered(bundle, parts, replies)
       const failed = (error: unknown): void => {
-        if (bundle.isAdmitted) this.#failed(bundle, parts, error)
+        if (bundle.state !== 'new') this.#failed(bundle, parts, error)
       }
       bundle.resolve = answered
       bundle.reject = failed
       this.#ports.admit(bundle, options)
       // The limits of the driver may have room for some calls, although they have none for all.
-      if (bundle.isAdmitted) return
+      if (bundle.state !== 'new') return
     }
     for (const part of parts) this.#ports.admit(part, options)
   }
@@ -142,10 +142,9 @@ export class ShardBundles {
     }
     for (const [at, part] of parts.entries()) {
       const reply = replies[at]
-      part.inherit(bundle, at)
       // The shard may have run a part without a reply, and runs a held one later. The leader answers a copy of either.
       const isOpen = reply === undefined || reply[0] === STATUS.held
-      part.isExposed ||= isOpen
+      part.inherit(bundle, at, isOpen)
       this.#ports.release(part, isOpen ? undefined : reply)
     }
   }

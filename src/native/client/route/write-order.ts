@@ -12,7 +12,7 @@ import { FIRST_DATED } from '../../format/command/command.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { Lane } from './lane.ts'
-import { type Carrier, type Operation, takeAll, wait } from './operation.ts'
+import { type Carrier, type Operation, takeAll } from './operation.ts'
 import type { ClientSession } from './session.ts'
 import type { ShardRoute, ShardRoutes } from './shard-route.ts'
 
@@ -100,9 +100,9 @@ export class WriteOrder {
     for (const { previous, lane } of turns) {
       if (previous === undefined) continue
       const mayFollow = verb.isWrite && turns.length === 1 && lane.allowance > 0
-      if (!mayFollow || previous.operation.link === undefined) operation.isBehind = true
+      if (!mayFollow || previous.operation.link === undefined) operation.hold()
     }
-    return operation.isBehind
+    return operation.state === 'behind'
   }
 
   /**
@@ -117,9 +117,10 @@ export class WriteOrder {
       operation.request?.lead()
       return false
     }
-    operation.isBehind = previous.link !== link || !this.#follows(operation, previous, session)
-    if (!operation.isBehind) turn.lane.allowance--
-    return operation.isBehind
+    const follows = previous.link === link && this.#follows(operation, previous, session)
+    if (follows) turn.lane.allowance--
+    else operation.hold()
+    return !follows
   }
 
   #follows(operation: Operation<unknown>, previous: Operation<unknown>, session: ClientSession | undefined): boolean {
@@ -139,14 +140,14 @@ export class WriteOrder {
   /** Returns the write that has waited for this one to be sent, and ends its waiting. */
   takeFollower({ turns, link }: Operation<unknown>): Operation<unknown> | undefined {
     const next = link === undefined ? undefined : turns?.[0]?.next?.operation
-    if (next?.isBehind !== true) return undefined
-    next.isBehind = false
+    if (next?.state !== 'behind') return undefined
+    next.recall()
     return next
   }
 
   /** Whether later writes wait for this one. */
   isAwaited({ turns }: Operation<unknown>): boolean {
-    return turns?.[0]?.lane.last?.operation.isBehind === true
+    return turns?.[0]?.lane.last?.operation.state === 'behind'
   }
 
   /** The writes that cannot have happened, and wait between this cancellation and the next one. */
@@ -210,10 +211,9 @@ export class WriteOrder {
 
   /** Does not send at once: the signal, timeout or `close` that has ended an earlier write may end this one next. */
   #release(operation: Operation<unknown> | undefined): void {
-    if (operation?.isBehind !== true) return
-    operation.isBehind = false
+    if (operation?.state !== 'behind') return
     if (this.#released.size === 0) this.#scheduler.defer(this.#sendReleased)
-    wait(operation, this.#released)
+    operation.park(this.#released)
   }
 }
 

@@ -5,10 +5,10 @@ import type { GroupId, NodeId } from '../../../base/identity.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ClusterStatus } from '../../../contract/model/status.ts'
-import { type NativeDriver, nativeDriver } from '../../../native/client/native.ts'
+import { type NativeDriver, type NativeDriverOptions, nativeDriver } from '../../../native/client/native.ts'
 import type { PieceSizes } from '../../../native/client/queue/large.ts'
 import type { NoteFile } from '../../../native/client/queue/notes.ts'
-import type { RouterOptions } from '../../../native/client/route/router.ts'
+import { Router, type RouterOptions } from '../../../native/client/route/router.ts'
 import type { BalanceLimits } from '../../../native/engine/cluster/member/balancer.ts'
 import { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
 import { sizesOf } from '../../../native/engine/cluster/node/serve/measures.ts'
@@ -19,6 +19,7 @@ import type { Meters } from '../../../telemetry/metric/meters.ts'
 import type { NodeQuestion } from '../../../telemetry/node/facts.ts'
 import type { Corrections } from '../check/corrections.ts'
 import { Invariants } from '../check/invariants.ts'
+import { OperationCheck } from '../check/operations.ts'
 import { type Election, Violation } from '../check/ledger.ts'
 import type { Victim } from '../fault/nemesis.ts'
 import { Computer } from '../world/computer.ts'
@@ -70,6 +71,7 @@ export class SimulatedCluster implements Victim {
   #hasNodeEnded = false
   readonly #sites: ReadonlyMap<NodeId, Site>
   readonly #owners = new Map<Computer, Site>()
+  readonly #operations = new WeakMap<Computer, OperationCheck>()
   readonly #neighbours: SimulatedCluster[] = []
   readonly #microtasks = new MacrotaskTurn()
 
@@ -129,7 +131,9 @@ export class SimulatedCluster implements Victim {
       if (!(owner instanceof Computer)) continue
       const site = this.#owners.get(owner)
       if (site !== undefined) this.#guard(() => this.#invariants.check(site.id))
-      if (owner.hasPromises) await this.#microtasks.pass()
+      if (!owner.hasPromises) continue
+      await this.#microtasks.pass()
+      if (!owner.isOff) this.#guard(() => this.#operations.get(owner)?.afterEvent())
     }
   }
 
@@ -170,14 +174,17 @@ export class SimulatedCluster implements Victim {
       direct: seeds.length > 1,
       isInProcess: seeds.length === 1,
     })
-    return nativeDriver({
+    const options: NativeDriverOptions = {
       ...wayOf(computer),
       renewer: new SimulatedRenewer(computer, wayOf),
       sizes,
       notes,
       ownNode: this.leavesOwnNodes && seeds.length === 1 ? { sharesThread: () => false } : undefined,
       ...(this.meters && { meters: this.meters }),
-    })
+    }
+    const router = new Router(options)
+    this.#operations.set(computer, new OperationCheck(router))
+    return nativeDriver(options, router)
   }
 
   /** Cuts the power of an application's computer. The nodes see broken connections. */

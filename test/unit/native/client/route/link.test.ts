@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import { ASK } from '../../../../../src/native/client/route/body.ts'
 import { Link, type LinkHandler } from '../../../../../src/native/client/route/link.ts'
-import { type Asked, detach, Operation } from '../../../../../src/native/client/route/operation.ts'
+import { type Asked, Operation } from '../../../../../src/native/client/route/operation.ts'
 import { FRAME, OPERATION, REPLY, readRequest, writeReply } from '../../../../../src/native/format/wire/request.ts'
 import { VirtualTime } from '../world.ts'
 
@@ -10,7 +10,7 @@ const IGNORED = (): void => {}
 const HANDLER: LinkHandler = {
   leaving: IGNORED,
   received: IGNORED,
-  answered: detach,
+  answered: (operation) => operation.recall(),
   notAnswered: IGNORED,
   topology: IGNORED,
   silent: IGNORED,

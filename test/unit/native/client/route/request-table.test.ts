@@ -5,6 +5,13 @@ import { RequestTable } from '../../../../../src/native/client/route/request-tab
 
 const VERB: Verb<unknown> = { operation: 1, isWrite: false, encode() {}, decode: () => undefined }
 
+function addTo(table: RequestTable): Operation<unknown> {
+  const operation = new Operation(VERB, {})
+  operation.send({ forget() {}, flush() {} }, table.nextId())
+  table.add(operation)
+  return operation
+}
+
 describe('a request table', () => {
   test('a request table finds exactly the operations under way, in whatever order they begin and end', () => {
     const steps = fc.array(fc.oneof(fc.constant('add' as const), fc.nat(2000)), { maxLength: 3000 })
@@ -16,8 +23,7 @@ describe('a request table', () => {
         const wrong: number[] = []
         for (const step of all) {
           if (step === 'add') {
-            const operation = new Operation(VERB, {})
-            table.add(operation, table.nextId())
+            const operation = addTo(table)
             if (model.has(operation.requestId)) wrong.push(operation.requestId)
             model.set(operation.requestId, operation)
             ids.push(operation.requestId)
@@ -38,12 +44,10 @@ describe('a request table', () => {
 
   test('a late reply is never taken for the reply to another operation, even if one operation is under way while thousands begin and end', () => {
     const table = new RequestTable()
-    const straggler = new Operation(VERB, {})
-    table.add(straggler, table.nextId())
+    const straggler = addTo(table)
     let last = 0
     for (let round = 0; round < 10_000; round++) {
-      const operation = new Operation(VERB, {})
-      table.add(operation, table.nextId())
+      const operation = addTo(table)
       expect(table.get(last)).toBe(undefined)
       last = operation.requestId
       table.delete(last)
