@@ -62,17 +62,17 @@ describe.each(SIDES)('on the %s', (side) => {
     await scene.pass(1000)
   })
 
-  row('`get`', { leader: 1, follower: 2 }, (id) => map().get(id))
+  row('`get`', { leader: 1, follower: 1 }, (id) => map().get(id))
 
   row('`set`', { leader: 1, follower: 2 }, (id) => Promise.all([map().set(`a${id}`, 1), map().set(`b${id}`, 1)]))
 
-  row('`update`', { leader: 2, follower: 4 }, (id) => map().update(`a${id}`, (value = 0) => value + 1))
+  row('`update`', { leader: 2, follower: 3 }, (id) => map().update(`a${id}`, (value = 0) => value + 1))
 
-  row('a transaction that reads two keys', { leader: 3, follower: 6 }, (id) =>
+  row('a transaction that reads two keys', { leader: 1, follower: 2 }, (id) =>
     troupe().transaction((tx) => Promise.all([tx.get(accounts, `a${id}`), tx.get(accounts, `b${id}`)])),
   )
 
-  row('a transfer', { leader: 3, follower: 6 }, (id) =>
+  row('a transfer', { leader: 3, follower: 4 }, (id) =>
     troupe().transaction(async (tx) => {
       const [from = 0, to = 0] = await Promise.all([tx.get(accounts, `a${id}`), tx.get(accounts, `b${id}`)])
       tx.set(accounts, `a${id}`, from - 1)
@@ -94,7 +94,7 @@ describe.each(SIDES)('on the %s', (side) => {
     ])
   })
 
-  row('`request`', { leader: 3, follower: 6 }, () => jobs().request(1))
+  row('`request`', { leader: 2, follower: 4 }, () => jobs().request(1))
 
   // The next three rows also depend on which program owns the shard of each id.
   row('the first call of an entity', { leader: 7, follower: 4 }, (id) => troupe().entity(cart, id).add())
@@ -105,12 +105,12 @@ describe.each(SIDES)('on the %s', (side) => {
     (await troupe().workflow(order).start(1, { id })).result(),
   )
 
-  test('one handler with `prefetch: 100` takes at least 2 jobs a second', async () => {
+  test('one handler with `prefetch: 100` takes at least 150 jobs a second', async () => {
     const backlog = troupe().queue(defineQueue<number>(`backlog-${side}`))
     await scene.settled(Promise.all(Array.from({ length: 600 }, (_, at) => backlog.send(at))))
     let done = 0
     backlog.work(() => void done++, { prefetch: 100 })
     await scene.pass(3000)
-    expect(done / 3).toBeGreaterThanOrEqual(2)
+    expect(done / 3).toBeGreaterThanOrEqual(150)
   })
 })

@@ -72,6 +72,11 @@ export class EffectBuffer {
     return this.#pending.length === 0 && this.#changes.size === 0 && this.#result === undefined
   }
 
+  /** Whether a later handler could read these effects, or overtake one that has an order. */
+  get keepsOrder(): boolean {
+    return this.#changes.size > 0 || this.#pending.some(hasOrder)
+  }
+
   send<Value, Input>(queue: QueueDefinition<Value, Input>, value: Input, options: SendOptions): void {
     refuseUnknownOptions('emit', options, SEND_OPTIONS)
     if (options.fence !== undefined) throw noFence('emit')
@@ -212,6 +217,13 @@ export class EffectBuffer {
     this.isAsync = true
     effect.catch(() => undefined)
   }
+}
+
+/** An effect that still waits for its schema may have a key. */
+function hasOrder(effect: Effect | Promise<Effect>): boolean {
+  if (effect instanceof Promise) return true
+  if (effect.type === 'send') return effect.message.key !== '' || effect.message.deduplication !== undefined
+  return effect.type === 'publish' && effect.key !== ''
 }
 
 function isOfTransaction(effect: Effect | Promise<Effect>): effect is Exclude<Effect, { type: 'result' | 'arrive' }> {

@@ -13,6 +13,7 @@ import type {
   CallOptions,
   ExpiryOptions,
   Fence,
+  KeyReadOptions,
   Place,
   Reserved,
   ScannedEntry,
@@ -20,6 +21,7 @@ import type {
   TransactionEffect,
   Turn,
 } from '../../contract/contract.ts'
+import { haveOneMoment } from '../../contract/convention/moment.ts'
 import { NO_OPTIONS, plainFence } from '../data/call.ts'
 import type { MapDefinition, MapEntry, Versioned } from '../data/map/map.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
@@ -227,7 +229,11 @@ export class TransactionRun implements Transaction {
   /** Reads the keys of this run again, all at one moment. Resolves with undefined if the driver cannot. */
   async readAgain(): Promise<Snapshot | undefined> {
     if (this.#reads.size < 2 || !this.#keepsValues) return undefined
-    const places = Array.from(this.#reads.values(), ({ map, key }) => ({ map, key }))
+    const places = Array.from(this.#reads.values(), (read) => ({
+      map: read.map,
+      key: read.key,
+      seen: revisionOf(read),
+    }))
     try {
       const all = await this.#call.parts.driver.transactions.read?.(places, this.#left())
       if (all === undefined) return undefined
@@ -254,7 +260,8 @@ export class TransactionRun implements Transaction {
     if (this.#scans !== undefined && this.#scans.expected.length > 0) return this.#commit([])
     if (this.#reads.size < 2) return
     if (this.#call.fence !== undefined || this.#turn !== undefined) return this.#commit([])
-    if (this.#agreesWith(this.#snapshot)) return
+    if (this.#agreesWith(this.#snapshot) || haveOneMoment(Array.from(this.#reads.values(), ({ found }) => found)))
+      return
     const newer = await this.readAgain()
     if (newer === undefined) return this.#commit([])
     if (this.#agreesWith(newer)) return
@@ -411,11 +418,11 @@ export class TransactionRun implements Transaction {
     return optionsLeft(this.#call)
   }
 
-  #latest(): CallOptions & { readonly read: 'linearizable' } {
+  #latest(): KeyReadOptions {
     const left = optionsLeft(this.#call)
     return left.signal === undefined
-      ? { read: 'linearizable', timeout: left.timeout }
-      : { read: 'linearizable', ...left }
+      ? { read: 'linearizable', wantsMoment: true, timeout: left.timeout }
+      : { read: 'linearizable', wantsMoment: true, ...left }
   }
 
   #forKey<Value, Input>(map: MapDefinition<Value, Input>, key: string): EffectBuffer {

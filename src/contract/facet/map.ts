@@ -12,12 +12,16 @@ export interface StoredValue {
   readonly receipt: Receipt
   /** The remaining time of the key in whole milliseconds, rounded up, if it expires. */
   readonly ttl?: Millis
+  /** @internal Results with the same moment were true at the same time. */
+  readonly moment?: number
 }
 
 /** The result of a read that found no value. */
 export interface Absent {
   readonly value: undefined
   readonly receipt: Receipt
+  /** @internal See {@link StoredValue}. */
+  readonly moment?: number
 }
 
 /** The result of a write. */
@@ -54,6 +58,8 @@ export type OnPartition = 'refuse' | 'read-stale'
 export interface KeyReadOptions extends ReadOptions {
   /** Default `'refuse'`. Engines whose replicas do not know how old they are refuse in both cases. */
   readonly onPartition?: OnPartition
+  /** @internal Asks for the `moment` of the result. A driver need not know one. */
+  readonly wantsMoment?: boolean
 }
 
 /** When a written key expires. Without these options it never does. */

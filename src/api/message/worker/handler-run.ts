@@ -253,11 +253,12 @@ export class HandlerRun implements HandlerContext {
   }
 
   /**
-   * Whether the next handler need not wait for this commit. It changes nothing, and a crash would fall on the message
-   * in any case, because the engine does not learn when handlers begin.
+   * Whether the next handler need not wait for this commit. That handler may crash the process before the commit ends.
+   * So a message that has failed or lost a worker commits first, and no crash of another one hits it twice.
    */
   get mayTrail(): boolean {
-    return this.#effects?.isEmpty !== false && this.delivered.begin === undefined && this.delivered.attempt === 1
+    const { attempt, losses = 0 } = this.delivered
+    return attempt === 1 && losses === 0 && this.#effects?.keepsOrder !== true
   }
 
   #settle(): Promise<void> {

@@ -482,12 +482,17 @@ export class QueueWorker<Value, Input> implements Worker {
     if (run.isTentative || run.isCommitting) return this.#join(run)
     if (run.isCommitted) return
     try {
-      if (this.#prefetch > 0 && run.mayTrail)
-        run.trailing = run.acknowledge().catch((error: unknown) => this.#refused(run, error))
-      else await run.acknowledge()
+      if (!this.#trails(run)) await run.acknowledge()
     } catch (error) {
       await this.#refused(run, error)
     }
+  }
+
+  /** Begins the commit and returns true, if the next handler need not wait for it. */
+  #trails(run: HandlerRun): boolean {
+    if (this.#prefetch === 0 || !run.mayTrail) return false
+    run.trailing = run.acknowledge().catch((error: unknown) => this.#refused(run, error))
+    return true
   }
 
   /** Ends an attempt whose handler has returned before its own commit is certain. */
@@ -561,7 +566,7 @@ export class QueueWorker<Value, Input> implements Worker {
       const failure = batch.failureOf(run) ?? thrown
       if (failure !== undefined) return this.#fail(run, failure.error)
       if (run.isTentative || run.isCommitting) return this.#join(run)
-      return run.isCommitted
+      return run.isCommitted || this.#trails(run)
         ? Promise.resolve()
         : run.acknowledge().catch((error: unknown) => this.#refused(run, error))
     }

@@ -5,17 +5,22 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
+import { anonymousCommand } from '../../format/command/command.ts'
 import { INTENT_COMMAND, INTENT_MS, type Ticket, writePreparation } from '../../format/command/intent.ts'
-import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../format/command/level.ts'
+import { LOSSLESS_LEVEL, STANDBY_LEVEL, STRICT_LEVEL } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
-import { encodeValue, idempotentVerb } from '../route/body.ts'
+import type { Participant } from '../../format/wire/commit.ts'
+import { type Encode, encodeValue, idempotentVerb } from '../route/body.ts'
 import { Busy, Moved } from '../route/operation.ts'
 import { PAUSES } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
+import { hasLifetimes } from './keys.ts'
 import { type Arrival, abortIn, type Deadline, grantOf } from './requests.ts'
 import { type Hold, NativeTurn, type Ranks } from './turn.ts'
 
 const PREPARE = idempotentVerb(INTENT_COMMAND.prepare, encodeValue, grantOf)
+/** Larger intents leave one by one, so that they fit into a frame beside the command of the home. */
+const DELEGATED_BYTES = 65_536
 
 export interface Plan {
   readonly home: number
@@ -86,6 +91,37 @@ export class CommitAttempt {
     return tickets
   }
 
+  /**
+   * Returns the `prepare` of each shard, for the leader of the home to send. Undefined unless that saves a round trip:
+   * one distant node leads all these shards, and nothing needs this program between the rounds.
+   */
+  delegate(parts: PartsByShard): readonly Participant[] | undefined {
+    const router = this.#router
+    const { home, settles } = this.#plan
+    const isPlain = !this.waits && !this.needsTurn && !settles && ![...parts.values()].some((own) => hasLifetimes(own))
+    const isDistant = router.sessions.level >= STANDBY_LEVEL && router.isNear(home) === false
+    const hasLeader = (shard: number): boolean =>
+      router.leaderOf(shard) === router.leaderOf(home) && !router.avoids(shard)
+    if (!isPlain || !isDistant || parts.size === 0 || ![home, ...parts.keys()].every(hasLeader)) return undefined
+    const participants = Array.from(parts, ([shard, own]) => ({
+      shard,
+      prepare: anonymousCommand(INTENT_COMMAND.prepare, this.#encoder(shard, own)),
+    }))
+    return participants.reduce((sum, { prepare }) => sum + prepare.length, 0) > DELEGATED_BYTES
+      ? undefined
+      : participants
+  }
+
+  #encoder(shard: number, parts: readonly Part[]): Encode {
+    const { home, settles } = this.#plan
+    const body = this.#router.bodies.transaction(parts)
+    this.#asked.add(shard)
+    return (writer) => {
+      writePreparation(writer, { id: this.id, home, waits: this.waits, settles, isStrict: this.isStrict })
+      writer.raw(body)
+    }
+  }
+
   /** Ends the turn, or drops these intents. Throws `Busy` unless they have held their keys until now. */
   async release(tickets: readonly Ticket[]): Promise<void> {
     const options = this.#plan.deadline.options()
@@ -103,14 +139,9 @@ export class CommitAttempt {
   /** Stores an intent in one shard. */
   async prepareIn(shard: number, parts: readonly Part[]): Promise<Prepared> {
     const router = this.#router
-    const { home, settles, deadline } = this.#plan
-    const body = router.bodies.transaction(parts)
+    const encode = this.#encoder(shard, parts)
     const sentAt = router.clock.now()
-    this.#asked.add(shard)
-    const { ticket: number, date } = await router.ask(PREPARE, shard, deadline.options(), (writer) => {
-      writePreparation(writer, { id: this.id, home, waits: this.waits, settles, isStrict: this.isStrict })
-      writer.raw(body)
-    })
+    const { ticket: number, date } = await router.ask(PREPARE, shard, this.#plan.deadline.options(), encode)
     return { shard, isRanged: shard >= router.shards.length, number, date, sentAt, answeredAt: router.clock.now() }
   }
 }

@@ -8,6 +8,7 @@ import type { CallOptions, Fence, Place, RangeExpectation, Reserved, Turn } from
 import { decidePart, type Order, putSincePart } from '../../format/command/intent.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
+import type { Participant } from '../../format/wire/commit.ts'
 import { RangedMaps } from '../map/ranged.ts'
 import { fenceOf } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
@@ -15,8 +16,8 @@ import { type CommitAttempt, inAttempts } from './attempt.ts'
 import { guardOf } from './guarded.ts'
 import { keyHold, nameOfOrder, orderHold } from './holds.ts'
 import { HomeGroups } from './home-groups.ts'
-import { type KeyEffect, keyPart, partsByShard, stored } from './keys.ts'
-import { dated, hasLifetimes } from './lifetimes.ts'
+import { hasLifetimes, type KeyEffect, keyPart, partsByShard, stored } from './keys.ts'
+import { dated } from './lifetimes.ts'
 import { rangeHolds, withRangeParts } from './ranges.ts'
 import { Deadline } from './requests.ts'
 import { type Hold, type NativeTurn, Ranks } from './turn.ts'
@@ -45,10 +46,16 @@ export interface Commit {
   readonly fence?: Fence | undefined
   /** Whether the transaction acknowledges a message, or is a relief. */
   readonly settles?: boolean
+  /** Whether `Decide` can take the participants along. */
+  readonly mayDelegate?: boolean
 }
 
 /** Sends the transaction of the home. */
-export type Decide<Result> = (parts: readonly Part[], options: CallOptions) => Promise<Result>
+export type Decide<Result> = (
+  parts: readonly Part[],
+  options: CallOptions,
+  participants?: readonly Participant[],
+) => Promise<Result>
 
 export class Commits {
   readonly ranks: Ranks
@@ -99,6 +106,15 @@ export class Commits {
       const { identity } = router
       if (attempt.needsTurn) await attempt.takeTurn(this.ranks, () => this.#holdsOf(commit))
       const parts = this.#intentsOf(commit, attempt)
+      const participants = commit.mayDelegate === true && fence === undefined ? attempt.delegate(parts) : undefined
+      if (participants !== undefined) {
+        const open = participants.map(({ shard }) => ({ shard, isRanged: shard >= router.shards.length, number: 0 }))
+        return decide(
+          [decidePart(attempt.id, open), ...commit.parts],
+          { ...options, timeout: deadline.left },
+          participants,
+        )
+      }
       const prepared = await attempt.prepare(parts)
       const tickets = attempt.isStrict ? dated(prepared, parts, router.clock.now()) : prepared
       if (fence !== undefined) await this.#checkLock(fence, commit, deadline)

@@ -4,7 +4,10 @@ import { appendTo } from '../../../base/collection/lists.ts'
 import { storedKey } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'
 import type { Effect, Expectation, Place, RangeExpectation, Written } from '../../../contract/contract.ts'
+import { KEY_COMMAND } from '../../format/command/key.ts'
 import type { Part } from '../../format/command/transaction.ts'
+import { type Participant, writeParticipants } from '../../format/wire/commit.ts'
+import { OPERATION } from '../../format/wire/request.ts'
 import { answeringVerb, TRANSACTION } from '../route/body.ts'
 import type { Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, expectPart } from '../route/parts.ts'
@@ -16,6 +19,23 @@ export const WRITE: Verb<Written> = answeringVerb(TRANSACTION, ({ revision, rece
   revision: BigInt(revision),
   receipt,
 }))
+
+/**
+ * Like {@link WRITE}, for a decision whose leader first prepares the participants. A copy that follows one with an
+ * unknown outcome prepares nothing: the home repeats its reply, or refuses the tickets 0.
+ */
+export function delegatedWrite(participants: readonly Participant[]): Verb<Written> {
+  const encode: Verb<Written>['encode'] = (writer, operation) => {
+    writeParticipants(writer, operation.isExposed ? [] : participants)
+    WRITE.encode(writer, operation)
+  }
+  return { ...WRITE, operation: OPERATION.commit, encode }
+}
+
+/** Whether one of the parts gives a key a lifetime. */
+export function hasLifetimes(parts: readonly Part[] = []): boolean {
+  return parts.some(({ kind }) => kind === KEY_COMMAND.put)
+}
 
 export function isKeyEffect(effect: Effect | Expectation | RangeExpectation): effect is KeyEffect {
   return effect.type === 'set' || effect.type === 'delete' || effect.type === 'expect'

@@ -2,17 +2,11 @@
 
 import type { Millis } from '../../../base/time.ts'
 import type { Ticket } from '../../format/command/intent.ts'
-import { KEY_COMMAND } from '../../format/command/key.ts'
-import type { Part } from '../../format/command/transaction.ts'
 import type { PartsByShard, Prepared } from './attempt.ts'
+import { hasLifetimes } from './keys.ts'
 
 /** Tickets run a little ahead of the time, and clocks count in steps. */
 const TOLERANCE_MS: Millis = 1
-
-/** Whether one of the parts gives a key a lifetime. */
-export function hasLifetimes(parts: readonly Part[] = []): boolean {
-  return parts.some(({ kind }) => kind === KEY_COMMAND.put)
-}
 
 /**
  * Adds the moment to the tickets of the shards whose keys expire. It is the latest of their dates: the time at which the

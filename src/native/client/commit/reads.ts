@@ -9,8 +9,11 @@ import type {
   StoredValue,
   Written,
 } from '../../../contract/contract.ts'
+import { haveOneMoment, type SeenPlace } from '../../../contract/convention/moment.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { GET } from '../map/record.ts'
+import { STANDBY_LEVEL } from '../../format/command/level.ts'
+import { readMarked } from '../../format/wire/moment.ts'
+import { GET, MARKED_GET } from '../map/record.ts'
 import { refusal } from '../route/failure.ts'
 import { NO_RECEIPT, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -37,6 +40,15 @@ const FIND: Verb<Found> = {
   }),
 }
 
+const MARKED_FIND: Verb<Found> = {
+  ...FIND,
+  operation: MARKED_GET.operation,
+  decode: (bytes, operation) => ({
+    entry: MARKED_GET.decode(bytes, operation as Operation<never>),
+    version: decodeCommandReply(readMarked(bytes).answer).revision,
+  }),
+}
+
 /** All methods take the keys as they are stored, and need their shards to be known. */
 export class Snapshots {
   readonly #router: Router
@@ -47,7 +59,7 @@ export class Snapshots {
     this.#router = router
   }
 
-  async read(keys: readonly Place[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]> {
+  async read(keys: readonly SeenPlace[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]> {
     return (await this.#atOneMoment(keys, options)).map(({ entry }) => entry)
   }
 
@@ -92,11 +104,16 @@ export class Snapshots {
     })
   }
 
-  /** Two rounds of reads with equal results prove the moment between them, and write nothing to any log. */
-  async #atOneMoment(keys: readonly Place[], options: CallOptions): Promise<readonly Found[]> {
+  /**
+   * Two rounds of reads with equal results prove the moment between them, and write nothing to any log. The caller may
+   * have made the first round, and a leader may name the moment itself.
+   */
+  async #atOneMoment(keys: readonly SeenPlace[], options: CallOptions): Promise<readonly Found[]> {
     const deadline = new Deadline(this.#router, options)
     const first = await this.#find(keys, deadline.options())
-    if (keys.length <= 1) return first
+    const isAsSeen = ({ entry }: Found, at: number): boolean =>
+      entry.value !== undefined && entry.revision === keys[at]?.seen
+    if (keys.length <= 1 || first.every(isAsSeen) || haveOneMoment(first.map(({ entry }) => entry))) return first
     const second = await this.#find(keys, deadline.options())
     return first.every((found, at) => isSame(found, second[at])) ? second : this.#whileHeld(keys, deadline)
   }
@@ -132,7 +149,8 @@ export class Snapshots {
   }
 
   #find(keys: readonly Place[], options: CallOptions): Promise<readonly Found[]> {
-    return Promise.all(keys.map(({ map, key }) => this.#router.submit(new Operation(FIND, { map, key }), options)))
+    const verb = this.#router.sessions.level >= STANDBY_LEVEL ? MARKED_FIND : FIND
+    return Promise.all(keys.map(({ map, key }) => this.#router.submit(new Operation(verb, { map, key }), options)))
   }
 }
 

@@ -41,7 +41,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { COMMAND, encodeHead } from '../../format/command/command.ts'
 import { encodeOperands, encodePut, encodeTake, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { STANDBY_LEVEL, STRICT_LEVEL } from '../../format/command/level.ts'
 import { encodeTransaction, type Part } from '../../format/command/transaction.ts'
 import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
@@ -63,6 +63,7 @@ import {
   GET,
   GET_OR_STALE,
   LOCAL_GET,
+  MARKED_GET,
   maxAgeOf,
   onAll,
   onLeader,
@@ -101,7 +102,8 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 
   get(map: string, key: string, options: KeyReadOptions): Promise<StoredValue | Absent> {
-    return this.#submit(readOf(map, key, options), options)
+    const isMarked = options.wantsMoment === true && this.#router.sessions.level >= STANDBY_LEVEL
+    return this.#submit(readOf(map, key, options, isMarked ? MARKED_GET : GET), options)
   }
 
   getAs<Result>(
@@ -111,7 +113,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     convert: (found: StoredValue | Absent) => Result,
   ): Promise<Result> {
     if (!this.#isReadyFor(map)) return this.get(map, key, options).then(convert)
-    return this.#router.submitAs(readOf(map, key, options), options, convert)
+    return this.#router.submitAs(readOf(map, key, options, GET), options, convert)
   }
 
   set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {
@@ -370,9 +372,9 @@ function keyIn(map: string, key: string): string {
   return isHashRanged(map) ? storedKey(key) : key
 }
 
-function readOf(map: string, key: string, options: KeyReadOptions): Operation<StoredValue | Absent> {
+function readOf(map: string, key: string, options: KeyReadOptions, get: typeof GET): Operation<StoredValue | Absent> {
   const maxAge = maxAgeOf(options.read)
-  const current = options.onPartition === 'read-stale' ? GET_OR_STALE : GET
+  const current = options.onPartition === 'read-stale' ? GET_OR_STALE : get
   return new Operation(maxAge < 0 ? current : LOCAL_GET, { map, key: keyIn(map, key), maxAge })
 }
 

@@ -21,6 +21,7 @@ import {
   encodeHead,
 } from '../../format/command/command.ts'
 import { encodeWrite, kindOfWrite } from '../../format/command/key.ts'
+import { readMarked } from '../../format/wire/moment.ts'
 import { ONLY_WHEN_CUT_OFF, OPERATION } from '../../format/wire/request.ts'
 import { refusal } from '../route/failure.ts'
 import type { Operation, Verb } from '../route/operation.ts'
@@ -82,6 +83,17 @@ export const GET: Verb<StoredValue | Absent> = {
     return { value, revision: BigInt(revision), receipt, ttl }
   },
   measured: { kind: 'map', operation: 'get' },
+}
+
+/** Like {@link GET}, for a transaction: the answer has its `moment`, if the leader can name one. */
+export const MARKED_GET: Verb<StoredValue | Absent> = {
+  ...GET,
+  operation: OPERATION.markedQuery,
+  decode(bytes: Uint8Array, operation: Operation<StoredValue | Absent>): StoredValue | Absent {
+    const { moment, answer } = readMarked(bytes)
+    const found = GET.decode(answer, operation)
+    return moment === undefined ? found : { ...found, moment }
+  },
 }
 
 /** Reads a key from any replica. The age of the answer comes before the reply. */

@@ -1,13 +1,13 @@
 /**
- * Waits for the results of messages, with one watch for each queue and shard. The watch wakes the calls that wait, and
- * each of them then reads its result.
+ * Waits for the results of messages, with one watch for each queue and shard. The watch brings a short result. For any other
+ * it wakes the call, which then reads it.
  */
 
 import { TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../../base/time.ts'
 import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import { orAborted } from '../../../call/pause.ts'
-import type { CallOptions, InspectedMessage } from '../../../contract/contract.ts'
+import type { CallOptions, Change, InspectedMessage } from '../../../contract/contract.ts'
 import { deadLetter } from '../../../contract/errors.ts'
 import { RESULT_MAP, resultKey } from '../../format/command/queue.ts'
 import type { Router } from '../route/router.ts'
@@ -48,11 +48,17 @@ export class ResultWaits {
       do {
         waiter.isWoken = false
         const now = clock.now()
-        const found = await awaited.inspect({ ...options, timeout: timeLeft(deadline, now) })
+        const looked = awaited.inspect({ ...options, timeout: timeLeft(deadline, now) })
+        const found = await new Promise<InspectedMessage | undefined>((resolve, reject) => {
+          waiter.brought = () => resolve(undefined)
+          looked.then(resolve, reject)
+        })
+        if (waiter.result !== undefined) return waiter.result
         if (found === undefined || found.state === 'done') return found?.result
         if (found.state === 'dead') throw deadLetter(queue, found)
         if (now >= deadline) break
         await this.#woken(waiter, deadline, options.signal)
+        if (waiter.result !== undefined) return waiter.result
       } while (waiter.isWoken)
       throw new TroupeError(
         'TIMEOUT',
@@ -80,11 +86,14 @@ interface Waiter {
   readonly key: string
   isWoken: boolean
   wake: (() => void) | undefined
+  /** The result, once the watch has brought it. A look that is under way then ends at once. */
+  result?: Uint8Array
+  brought?: () => void
 }
 
 class ResultWatch {
   readonly #router: Router
-  readonly #changes: AsyncIterable<{ readonly key: string }>
+  readonly #changes: AsyncIterable<Change>
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #end = new AbortController()
   #look: Timer | undefined
@@ -124,7 +133,8 @@ class ResultWatch {
     if (this.#isFollowing) return
     this.#isFollowing = true
     try {
-      for await (const { key } of this.#changes) this.#wake(this.#waiters.get(key))
+      for await (const change of this.#changes)
+        this.#wake(this.#waiters.get(change.key), change.type === 'set' ? change.value : undefined)
     } catch {
       // If the driver has closed, the waiters get the error when they read their results.
       this.#wakeAll()
@@ -145,8 +155,12 @@ class ResultWatch {
     for (const waiters of this.#waiters.values()) this.#wake(waiters)
   }
 
-  #wake(waiters: ReadonlySet<Waiter> | undefined): void {
+  #wake(waiters: ReadonlySet<Waiter> | undefined, result?: Uint8Array): void {
     for (const waiter of waiters ?? []) {
+      if (result !== undefined) {
+        waiter.result = result
+        waiter.brought?.()
+      }
       waiter.isWoken = true
       waiter.wake?.()
     }

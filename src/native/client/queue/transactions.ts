@@ -19,6 +19,7 @@ import type {
   ScanOptions,
   Shards,
   StoredValue,
+  TracedOptions,
   TransactionEffect,
   Transactions,
   Turn,
@@ -33,8 +34,9 @@ import { CORRECTED_LEVEL, LOSSLESS_LEVEL, STANDBY_LEVEL } from '../../format/com
 import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
 import { OPERATION } from '../../format/wire/request.ts'
+import type { Decide } from '../commit/commits.ts'
 import { GuardedWrites } from '../commit/guarded.ts'
-import { isKeyEffect, stored, WRITE } from '../commit/keys.ts'
+import { delegatedWrite, isKeyEffect, stored, WRITE } from '../commit/keys.ts'
 import { isOfOneTenant, RangedCommits } from '../commit/ranged.ts'
 import { checkRangeLevel, withRangeParts } from '../commit/ranges.ts'
 import { Snapshots } from '../commit/reads.ts'
@@ -192,15 +194,19 @@ export class NativeTransactions implements Transactions {
     // The transaction returns the number of its last part: the revision of the last change.
     for (const effect of commit.own) if (effect.type !== 'expect') draft.parts.push(this.#changePart(effect))
     const changed = commit.own.filter(isChange)
-    const submit = (parts: readonly Part[], call: CallOptions): Promise<Written> =>
-      this.#submit(new Operation(verb, { shard, value: router.bodies.transaction(parts) }), changed, call)
+    const submit: Decide<Written> = (parts, call, participants) => {
+      const asked = { shard, value: router.bodies.transaction(parts) }
+      return this.#submit(new Operation(participants ? delegatedWrite(participants) : verb, asked), changed, call)
+    }
     const turn = turnOf(effects)
     // A turn needs a further part, the decision.
     if (draft.parts.length >= PARTS_LIMIT) turn?.release()
     const isAtHome = commit.foreign.length === 0 && this.#effects.isAtHome(commit.ranges, draft)
     if (turn?.isOver !== false && isAtHome) return submit(draft.parts, options)
     if (draft.parts.length >= PARTS_LIMIT) throw tooManyParts()
-    return await this.#effects.commits.commit(turn === undefined ? commit : { ...commit, turn }, options, submit)
+    // The request for the stages of a trace must follow its write at once.
+    const mayDelegate = (options as TracedOptions).trace === undefined
+    return await this.#effects.commits.commit({ ...commit, turn, mayDelegate }, options, submit)
   }
 
   /**

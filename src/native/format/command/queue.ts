@@ -149,9 +149,11 @@ const OVERFLOWS = ['reject', 'drop-oldest', 'block'] as const
 
 /**
  * The reserved map on which the results of messages are announced, by {@link resultKey}. `inspect` returns their
- * values.
+ * values. From level 6 on, the announcement of a short result has its value.
  */
 export const RESULT_MAP = '~results'
+/** Every program that waits for a result of the queue gets each announcement. */
+export const ANNOUNCED_RESULT_BYTES = 1024
 
 export function resultKey(queue: string, id: number): string {
   return `${queue}\0${id}`

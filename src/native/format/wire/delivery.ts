@@ -1,6 +1,7 @@
 /** Encodes what consumers and leaders of shards send each other: deliveries, settlements and extensions of leases. */
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { readCommitRequest } from './commit.ts'
 import { OPERATION, type Request } from './request.ts'
 
 /** Opens a stream of deliveries from one shard of the queue. */
@@ -370,5 +371,6 @@ export function isCommand(operation: number): boolean {
 
 export function commandOf({ operation, bytes }: Request): Uint8Array | undefined {
   if (isCommand(operation)) return bytes
+  if (operation === OPERATION.commit) return readCommitRequest(bytes).command
   return operation === OPERATION.settle ? settledCommand(bytes) : undefined
 }

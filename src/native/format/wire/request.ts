@@ -171,6 +171,15 @@ export const OPERATION = {
   /** Like `command`, but a node takes it even without memory or disk space, because it ends work. From level 6 on. */
   relief: 33,
   /**
+   * A linearizable read that a follower forwards to its leader: the group (u32), the follower's term (u53), then the
+   * read's operation (u8) and bytes. Only nodes send it, from level 6 on.
+   */
+  witnessedRead: 36,
+  /** Both rounds of a commit, for the leader of its home; see `native/format/wire/commit.ts`. From level 6 on. */
+  commit: 37,
+  /** Like `query`, but the answer may begin with its moment; see `native/format/wire/moment.ts`. From level 6 on. */
+  markedQuery: 38,
+  /**
    * Opens a stream that shows that the holder of a tied lease is connected: the lease (u53), and whether the holder runs
    * beside the asked node (u8). It has one empty event.
    */

@@ -329,20 +329,35 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   /**
    * Answers a query or extends leases, once a majority has confirmed that this replica still leads. Without this
    * confirmation, a deposed leader would extend a lease that the new leader has given to another client.
+   *
+   * @param index the read index, if a witness has confirmed the leader. That was before the read arrived, so the
+   * answer gets no moment (decision 126).
    */
-  read(source: Source, { id, operation, shard, bytes }: Request): void {
+  read(source: Source, { id, operation, shard, bytes }: Request, index?: LogIndex): void {
     this.readCount++
+    this.needsReview = true
     if (operation === OPERATION.keepAlive) readLeases(bytes)
+    const wantsMark = operation === OPERATION.markedQuery
+    const read = {
+      source,
+      id,
+      operation: wantsMark ? OPERATION.query : operation,
+      shard,
+      bytes,
+      wantsMark,
+      mark: undefined,
+    }
     if (this.#execution.isRestoring) source.reply(id, REPLY.refused, LOADING)
-    else if (!this.#reads.add({ source, id, operation, shard, bytes }))
-      source.reply(id, REPLY.refused, OVERLOADED_READS)
+    else if (index !== undefined && index <= this.applied.index) this.#answerRead(read)
+    else if (!this.#reads.add(read, index)) source.reply(id, REPLY.refused, OVERLOADED_READS)
+    else if (index !== undefined) this.#touch()
     else if (this.#reads.gathered === 1) this.#ports.reading(this)
   }
 
   /** Returns the number under which the reads of this turn wait for their read index. */
-  takeReads(): number {
+  takeReads(moment: () => number): number {
     this.needsReview = true
-    this.#reads.take(++this.#requests)
+    this.#reads.take(++this.#requests, this.core.commit, moment)
     return this.#requests
   }
 
@@ -555,13 +570,15 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   #answerReads(): void {
-    this.#reads.release(this.applied.index, (read: Read) => {
-      const shard = this.shard(read.shard)
-      if (shard === undefined) return
-      const mayWait = this.#mayPreload(shard) && read.operation === OPERATION.query
-      if (mayWait && this.#coldReads.add(shard.machine, read, () => shard.answer(read))) return
-      shard.answer(read)
-    })
+    this.#reads.release(this.applied.index, (read) => this.#answerRead(read))
+  }
+
+  #answerRead(read: Read): void {
+    const shard = this.shard(read.shard)
+    if (shard === undefined) return
+    const mayWait = this.#mayPreload(shard) && read.operation === OPERATION.query
+    if (mayWait && this.#coldReads.add(shard.machine, read, () => shard.answer(read))) return
+    shard.answer(read)
   }
 
   #mayPreload({ machine }: ShardReplica): boolean {

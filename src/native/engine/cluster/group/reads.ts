@@ -15,10 +15,24 @@ export interface Read {
   readonly operation: number
   readonly shard: number
   readonly bytes: Uint8Array
+  /** Whether the client asks for the moment of the answer. */
+  readonly wantsMark: boolean
+  mark: Mark | undefined
+}
+
+/** The commit index of a group at a moment after which a majority has confirmed its leader. */
+export interface Mark {
+  readonly moment: number
+  readonly commit: LogIndex
 }
 
 /** The operations that wait for the confirmation of a majority, and write nothing to the log. */
-export const READS: ReadonlySet<number> = new Set([OPERATION.query, OPERATION.keepAlive, OPERATION.copy])
+export const READS: ReadonlySet<number> = new Set([
+  OPERATION.query,
+  OPERATION.markedQuery,
+  OPERATION.keepAlive,
+  OPERATION.copy,
+])
 
 /** How many bytes of reads may wait at one replica. Each read counts 128 bytes more. */
 export const WAITING_READ_BYTES: number = 32 * 2 ** 20
@@ -40,11 +54,16 @@ export class Reads {
   #waiting: Indexed[] = []
   #bytes = 0
 
-  /** Adds a read. Returns false if the waiting reads have too many bytes. */
-  add(read: Read): boolean {
+  /**
+   * Adds a read. Returns false if the waiting reads have too many bytes.
+   *
+   * @param index its read index, if it needs no round
+   */
+  add(read: Read, index?: LogIndex): boolean {
     if (this.#bytes > WAITING_READ_BYTES) return false
     this.#bytes += sizeOf(read)
-    this.#gathering.push(read)
+    if (index === undefined) this.#gathering.push(read)
+    else this.#waiting.push({ index, reads: [read] })
     return true
   }
 
@@ -58,7 +77,8 @@ export class Reads {
   }
 
   /** Submits the reads of this turn of the event loop under `number`. */
-  take(number: number): void {
+  take(number: number, commit: LogIndex, moment: () => number): void {
+    for (const read of this.#gathering) if (read.wantsMark) read.mark = { moment: moment(), commit }
     this.#submitted.set(number, this.#gathering)
     this.#gathering = []
   }

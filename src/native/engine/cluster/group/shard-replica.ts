@@ -11,6 +11,7 @@ import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
 import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
+import { withMoment } from '../../../format/wire/moment.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
 import { readTracedKey } from '../../../format/wire/trace.ts'
 import type { Machine } from '../../machine/machine.ts'
@@ -299,7 +300,9 @@ export class ShardReplica {
       return
     }
     const lost = answer[0] === STATUS.absent ? machine.lostPiece(bytes) : undefined
-    if (lost === undefined) source.reply(id, REPLY.answered, answer)
+    const { mark } = read
+    const isOfMoment = mark?.commit === this.#ports.core.commit
+    if (lost === undefined) source.reply(id, REPLY.answered, isOfMoment ? withMoment(mark.moment, answer) : answer)
     else this.#pieceRepair.repair(lost, bytes, () => source.reply(id, REPLY.answered, machine.query(bytes)))
   }
 

@@ -1,4 +1,4 @@
-import { type ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { RETRY_HEADER } from '../../../../base/binary/headers.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { backoffOf } from '../../../../contract/convention/attempts.ts'
@@ -99,10 +99,10 @@ export class QueueTable implements Table, QueueView {
     this.#uploads = new Uploads(pieces, limits.uploads)
     this.#context = {
       nextId: (time) => services.revise(time),
-      announce(queue, id, time) {
+      announce(queue, id, value, time) {
         const key = resultKey(queue, id)
         services.revise(time)
-        services.announce({ map: RESULT_MAP, key, value: NO_BYTES })
+        services.announce({ map: RESULT_MAP, key, value })
       },
       calendar: services.calendar,
       level: FIRST_LEVEL,

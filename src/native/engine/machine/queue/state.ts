@@ -1,6 +1,7 @@
 /** The state of one queue: its messages, from sending until they are settled or deleted. */
 
 import { assert } from '../../../../base/assert.ts'
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { MAX_ATTEMPTS_HEADER } from '../../../../base/binary/headers.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import { maxAttemptsOf } from '../../../../contract/convention/attempts.ts'
@@ -11,8 +12,8 @@ import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { differing } from '../../../format/command/command.ts'
 import { headerIn, parentsIn } from '../../../format/command/flow-parent.ts'
-import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
-import { DEATHS, QUEUE_SETTINGS } from '../../../format/command/queue.ts'
+import { type Level, STANDBY_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { ANNOUNCED_RESULT_BYTES, DEATHS, QUEUE_SETTINGS } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { CalendarState, Correction } from '../table/calendar.ts'
 import type { MachineLimits } from '../table/limits.ts'
@@ -37,7 +38,7 @@ export interface QueueContext {
   isLeader: boolean
   readonly nextId: (time: LeaderMicros) => number
   /** Notifies callers that wait for the result of a message. */
-  readonly announce: (queue: string, id: number, time: LeaderMicros) => void
+  readonly announce: (queue: string, id: number, result: Uint8Array, time: LeaderMicros) => void
   readonly calendar: CalendarState
   readonly parents: ParentPorts
   /** Sends the notice of a death to the notice queues of a queue. */
@@ -199,7 +200,8 @@ export class QueueState implements QueueFacts {
   keepResult(id: number, until: LeaderMicros, value: Uint8Array, time: LeaderMicros): void {
     const dropped = this.results.add(id, until, value)
     if (dropped > 0) this.#context.limits.reached?.('results', this.name, dropped)
-    this.#context.announce(this.name, id, time)
+    const travels = this.#context.level >= STANDBY_LEVEL && value.length <= ANNOUNCED_RESULT_BYTES
+    this.#context.announce(this.name, id, travels ? value : NO_BYTES, time)
   }
 
   keepFlow(slot: number, flow: Flow): void {

@@ -21,6 +21,7 @@ import {
 import { takeOver } from './membership.ts'
 import type { Configuration, RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite, Role } from './message.ts'
 import type { ProgressState } from './progress.ts'
+import { majorityOf } from './quorum.ts'
 import type { RaftReady } from './ready.ts'
 import { noteDamage, recoveryReceives, reviewRecovery, startRecovery } from './recovery.ts'
 import { Replica } from './replica.ts'
@@ -136,8 +137,23 @@ export class Raft implements Core<RaftMessage, RaftRequest, RaftOutput, RaftWrit
    * still `follows`. This leader is one of them. Undefined if only the request `read` can tell.
    */
   get readIndex(): LogIndex | undefined {
-    const { leadership, commit, configuration, usesLeases, self } = this.#replica
-    if (leadership === undefined || commit < leadership.noopIndex || usesLeases) return undefined
+    return this.#replica.usesLeases ? undefined : this.#settledCommit
+  }
+
+  /**
+   * The index at which a read is linearizable, if `witness` had the read while it followed this leader in `term`.
+   * Undefined unless the two are a majority: then no later leader can have been elected before the read began.
+   */
+  witnessedIndex(witness: NodeId, term: Term): LogIndex | undefined {
+    const { incoming } = this.configuration
+    const isMajority = incoming.includes(witness) && majorityOf(incoming.length) <= 2
+    return isMajority && term === this.term ? this.#settledCommit : undefined
+  }
+
+  /** The commit index of a leader that has committed in its term, and is one of a single set of voters. */
+  get #settledCommit(): LogIndex | undefined {
+    const { leadership, commit, configuration, self } = this.#replica
+    if (leadership === undefined || commit < leadership.noopIndex) return undefined
     return configuration.outgoing.length === 0 && configuration.incoming.includes(self) ? commit : undefined
   }
 

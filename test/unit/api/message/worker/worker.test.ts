@@ -62,7 +62,6 @@ describe('a worker', () => {
       const acknowledge = delivered.acknowledge.bind(delivered)
       const isRefused = delivered.key === 'b'
       return Object.assign(delivered, {
-        begin: undefined,
         acknowledge: async () => {
           await new Promise<void>((answer) => void answers.push(answer))
           return isRefused ? failing() : acknowledge({})

@@ -6,6 +6,7 @@
 
 import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
+import { randomId } from '../../../../../base/random.ts'
 import type { Millis, Timer } from '../../../../../base/time.ts'
 import { STRICT_LEVEL } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
@@ -59,6 +60,9 @@ export class ReadRounds implements NodePart {
   /** The tickets since the oldest one that may still wait. */
   #open: Ticket[] = []
   #timer: Timer | undefined
+  /** Names the end of this turn, for the reads that ask for their moment. */
+  #moment: number | undefined
+  readonly #momentOfTurn = (): number => (this.#moment ??= randomId(this.#ports.random))
 
   constructor({ ports, settings }: NodeContext, parts: { readonly groups: Groups; readonly transport: Transport }) {
     this.#ports = ports
@@ -78,6 +82,7 @@ export class ReadRounds implements NodePart {
     const reading = this.#reading
     if (reading.length === 0) return
     this.#reading = []
+    this.#moment = undefined
     const now = this.#ports.clock.now()
     const isRace = now - this.#racedAt >= SPARE_MS
     if (isRace) this.#racedAt = now
@@ -121,7 +126,7 @@ export class ReadRounds implements NodePart {
   }
 
   #begin(group: Group, at: Millis, isRace: boolean): void {
-    const id = group.takeReads()
+    const id = group.takeReads(this.#momentOfTurn)
     const { readIndex: index, term, configuration } = group.core
     const missing = majorityOf(configuration.incoming.length) - 1
     if (index === undefined || (missing > 0 && this.#groups.level < STRICT_LEVEL)) group.submit({ type: 'read', id })

@@ -8,6 +8,7 @@ import { COMMAND, COMMAND_HEAD_BYTES, QUERY } from '../../../../format/command/c
 import { hasLifetime } from '../../../../format/command/key.ts'
 import { countMessages, QUEUE_COMMAND } from '../../../../format/command/queue.ts'
 import { forEachBody } from '../../../../format/command/transaction.ts'
+import { readCommitRequest } from '../../../../format/wire/commit.ts'
 import { isCommand } from '../../../../format/wire/delivery.ts'
 import { OPERATION, type Request } from '../../../../format/wire/request.ts'
 
@@ -99,8 +100,14 @@ export class Activity {
   }
 
   /** Counts each part of a transaction or bundle as a call, because a driver sends several calls as one command. */
-  #count({ operation, bytes, shard }: Request): void {
-    if (operation === OPERATION.query && bytes[0] === QUERY.get) this.#countAt(shard, placeAt('map', bytes, 1), 1)
+  #count({ operation, bytes, shard }: Omit<Request, 'id'>): void {
+    const isQuery = operation === OPERATION.query || operation === OPERATION.markedQuery
+    if (isQuery && bytes[0] === QUERY.get) this.#countAt(shard, placeAt('map', bytes, 1), 1)
+    if (operation === OPERATION.commit) {
+      const { participants, command } = readCommitRequest(bytes)
+      for (const part of [...participants, { shard, prepare: command }])
+        this.#count({ operation: OPERATION.command, shard: part.shard, bytes: part.prepare })
+    }
     if (!isCommand(operation)) return
     if (bytes[0] === COMMAND.bundle) {
       for (const part of read(bytes, 0, () => commandsOfBundle(bytes)) ?? [])

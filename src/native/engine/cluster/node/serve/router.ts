@@ -1,12 +1,13 @@
 /** Routes each request to a group of this node, or to the node that leads the group. */
 
-import { ByteReader, NO_BYTES } from '../../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import { COMMAND_LIMIT_BYTES } from '../../../../../base/limit.ts'
 import type { MemberProgress } from '../../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../../contract/model/status.ts'
 import { engineKind } from '../../../../format/command/admission.ts'
+import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
 import { type Channel, sendView } from '../../../../format/wire/channel.ts'
 import { commandOf, isCommand } from '../../../../format/wire/delivery.ts'
@@ -20,7 +21,9 @@ import {
   readWatchRequest,
 } from '../../../../format/wire/request.ts'
 import { TROUBLE } from '../../../../format/wire/topology.ts'
+import type { LogIndex } from '../../../protocol/core.ts'
 import { isSlowItself, STANDING } from '../../../wire/score.ts'
+import type { Group } from '../../group/group.ts'
 import { READS } from '../../group/reads.ts'
 import type { MajorityClock } from '../../leader/majority-clock.ts'
 import type { Members } from '../../member/members.ts'
@@ -33,12 +36,14 @@ import { type ReplyTarget, Source } from '../../stream/source.ts'
 import type { LeaderPlacement } from '../contact/leader-placement.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
+import { coordinate } from './coordinator.ts'
 import { holdBack, withBackups } from './first-start.ts'
 import { ForwardedIntents } from './forwarded-intents.ts'
 import type { Inspection } from './inspection.ts'
 import { measuresOf, takeTurns } from './measures.ts'
 import { awaitsCopy, downShardsOf, localQueryOf, type NodeView } from './node-view.ts'
 import { statusOf, topologyOf } from './status.ts'
+import { readWitnessed, type WitnessedRead, witnessed } from './witness.ts'
 
 /**
  * The refusal of a command that takes more than half a frame. The rest is room for the log entry and the envelope that
@@ -64,6 +69,7 @@ export class NodeRouter implements NodePart {
   readonly #parts: RouterParts
   readonly #forwards: Forwards
   readonly #intents = new ForwardedIntents()
+  readonly #witnessWriter = new ByteWriter(256)
   readonly #programs: ProgramRelay
   readonly #collectors = new Collectors(() => this.#sendTopology())
   readonly #dirty: Source[]
@@ -120,7 +126,7 @@ export class NodeRouter implements NodePart {
       source = new Source(true, (view) => this.#parts.transport.sendForApplications(from, view), this.#dirty)
       this.#peers.set(from, source)
     }
-    this.#serve(source, frame)
+    this.#serve(source, frame, from)
   }
 
   trusted(node: NodeId, isCurrent: boolean): void {
@@ -275,7 +281,7 @@ export class NodeRouter implements NodePart {
     }
   }
 
-  #serve(source: Source, frame: Uint8Array): void {
+  #serve(source: Source, frame: Uint8Array, peer?: NodeId): void {
     const reader = new ByteReader(frame)
     const type = reader.u8()
     if (type === FRAME.epoch) source.epoch = reader.u53()
@@ -288,7 +294,7 @@ export class NodeRouter implements NodePart {
       if (request.operation === OPERATION.tell) isSingle = this.#programs.tell(source, request)
       else if (request.operation === OPERATION.vouch) this.#programs.vouch(source, request)
       else if (request.operation === OPERATION.report) this.#collectors.report(request)
-      else if (source.isPeer) this.#dispatchForPeer(source, request)
+      else if (peer !== undefined) this.#dispatchForPeer(source, request, peer)
       else this.#admit(source, request)
     }
     // `needsTurn` is false for a request that needs no answer, such as the report that a handler begins.
@@ -311,7 +317,8 @@ export class NodeRouter implements NodePart {
     if (isClosed && holdBack(source, request, backups)) return
     this.#parts.inspection.activity.note(request)
     const command = commandOf(request)
-    if (command !== undefined && command.length > COMMAND_LIMIT_BYTES) {
+    const { length } = request.operation === OPERATION.commit ? request.bytes : (command ?? NO_BYTES)
+    if (length > COMMAND_LIMIT_BYTES) {
       source.reply(request.id, REPLY.refused, TOO_LARGE)
       return
     }
@@ -330,9 +337,11 @@ export class NodeRouter implements NodePart {
   }
 
   /** Refuses a malformed request that a node has forwarded. The node is not at fault, so its connection stays open. */
-  #dispatchForPeer(source: Source, request: Request): void {
+  #dispatchForPeer(source: Source, request: Request, peer: NodeId): void {
     try {
-      this.#dispatch(source, request)
+      const read = request.operation === OPERATION.witnessedRead ? readWitnessed(request, peer) : undefined
+      if (read === undefined) this.#dispatch(source, request)
+      else this.#toLeader(source, read, read)
     } catch (error) {
       if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
       source.reply(
@@ -349,7 +358,9 @@ export class NodeRouter implements NodePart {
       case OPERATION.commandOnLeader:
       case OPERATION.commandOnAll:
       case OPERATION.relief:
+      case OPERATION.commit:
       case OPERATION.query:
+      case OPERATION.markedQuery:
       case OPERATION.watch:
       case OPERATION.consume:
       case OPERATION.settle:
@@ -460,7 +471,7 @@ export class NodeRouter implements NodePart {
     return
   }
 
-  #toLeader(source: Source, request: Request): void {
+  #toLeader(source: Source, request: Request, read?: WitnessedRead): void {
     const owner = this.#ownerFor(source, request)
     if (owner === undefined) return
     const group = this.#parts.groups.get(owner)
@@ -469,11 +480,18 @@ export class NodeRouter implements NodePart {
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
     else if (isCommand(request.operation)) {
       if (!this.#parts.disk.refuses(source, request, group)) group.command(shard, source, request)
-    } else if (READS.has(request.operation)) group.read(source, request)
+    } else if (READS.has(request.operation)) group.read(source, request, read && this.#indexOf(read, group))
+    else if (request.operation === OPERATION.commit) coordinate(source, request, this.sendToLeader.bind(this))
     else if (request.operation === OPERATION.watch) {
       shard.watches.open(source, request.id, readWatchRequest(new ByteReader(request.bytes)))
     } else if (request.operation === OPERATION.trace) shard.trace(source, request)
     else shard.request(source, request)
+  }
+
+  /** Returns the read index of a read that needs no round of messages. */
+  #indexOf({ witness, group, term }: WitnessedRead, { id, core }: Group): LogIndex | undefined {
+    if (core.last.index > core.commit) this.#ports.syncs?.expectReads()
+    return group === id ? core.witnessedIndex(witness, term) : undefined
   }
 
   #toReplica(source: Source, request: Request): void {
@@ -505,8 +523,11 @@ export class NodeRouter implements NodePart {
     }
     this.#intents.note(source, request)
     const node = source.isPeer ? this.#parts.leaders.relayFor(group) : this.#parts.leaders.nodeFor(group)
-    if (node !== undefined) this.#forwards.forward(source, request, node, this.#parts.leaders.leaderOf(group))
-    else if (this.#isLoadingAlone(group)) source.reply(request.id, REPLY.refused, LOADING)
+    if (node !== undefined) {
+      const mayWitness = own !== undefined && this.#parts.groups.level >= STANDBY_LEVEL
+      const sent = mayWitness ? witnessed(request, own, node, this.#witnessWriter) : request
+      this.#forwards.forward(source, sent, node, this.#parts.leaders.leaderOf(group))
+    } else if (this.#isLoadingAlone(group)) source.reply(request.id, REPLY.refused, LOADING)
     else source.reply(request.id, REPLY.notLeader, leaderHint(this.#parts.leaders.leaderOf(group)))
   }
 
