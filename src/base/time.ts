@@ -50,6 +50,20 @@ export function detached<Result>(scheduler: Scheduler, task: () => Result): Resu
   return scheduler.detach === undefined ? task() : scheduler.detach(task)
 }
 
+/**
+ * Returns the time from `wallTime` to the next *beat*: a multiple of the period in calendar time, at least half a period
+ * away. Regular work that waits for beats shares its wake-ups, also with other threads and nodes (decision 125).
+ */
+export function untilBeat(wallTime: WallMillis, periodMs: Millis): Millis {
+  const rest = periodMs - (wallTime % periodMs)
+  return rest < periodMs / 2 ? rest + periodMs : rest
+}
+
+/** Returns the monotonic time of the next beat; see {@link untilBeat}. */
+export function nextBeat(clock: Clock, periodMs: Millis): Millis {
+  return clock.now() + untilBeat(clock.wallTime(), periodMs)
+}
+
 export interface TimePorts {
   readonly clock: Clock
   readonly scheduler: Scheduler

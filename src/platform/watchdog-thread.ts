@@ -3,7 +3,7 @@
 import { readFileSync, writeSync } from 'node:fs'
 import { Session } from 'node:inspector'
 import { performance } from 'node:perf_hooks'
-import { setInterval } from 'node:timers'
+import { setInterval, setTimeout } from 'node:timers'
 import { fileURLToPath } from 'node:url'
 import { BroadcastChannel, parentPort, workerData } from 'node:worker_threads'
 import type { Millis } from '../base/time.ts'
@@ -14,6 +14,7 @@ import { blockerIn, isOwnFault } from './thread/blocker.ts'
 import {
   BEAT_MS,
   PROCESS_EVENTS,
+  processMs,
   type Running,
   SIGN,
   TELL_RUNNING,
@@ -52,16 +53,20 @@ parentPort?.on('message', (message: ToWatchdog) => {
   else nextQuestion = stillness + 1
 })
 
-setInterval(() => {
+function look(): void {
   const seen = Atomics.load(signs, SIGN.beats)
   stillness = seen === beats ? stillness + 1 : 0
   beats = seen
+  // The next look follows the next beat of an idle event loop.
+  setTimeout(look, Math.max(0, (Atomics.load(signs, SIGN.dueAt) - processMs()) | 0) + BEAT_MS)
   if (stillness === 0) nextQuestion = STILL_LOOKS
   if (stillness === 1) [firstLook, starvedBefore] = [performance.now(), starvedMs()]
   if (stillness < nextQuestion) return
   nextQuestion = stillness + LOOKS_A_ROUND
   ask()
-}, BEAT_MS)
+}
+
+setTimeout(look, BEAT_MS)
 
 setInterval(() => named.clear(), PAUSE_MS)
 

@@ -52,9 +52,9 @@ export const LOCKS = [
   {
     name: 'keep leases alive as a leader that may have been deposed',
     file: 'native/engine/cluster/group/group.js',
-    find: 'if (operation === OPERATION.keepAlive) readLeases(bytes);',
+    find: 'if (operation === OPERATION.keepAlive) readLeaseIds(bytes);',
     replace:
-      'if (operation === OPERATION.keepAlive) return this.shard(shard).tasks.leases.keepAlive(source, id, readLeases(bytes));',
+      'if (operation === OPERATION.keepAlive) return this.shard(shard).tasks.leases.keepAlive(source, id, readLeaseIds(bytes));',
     seeds: 100,
     options: ['--workload', 'lock', '--faults', 'exile', '--nodes', '3', '--shards', '1'],
   },

@@ -7,7 +7,7 @@ import { totalmem } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
 import { clearTimeout, setTimeout } from 'node:timers'
-import type { Millis } from '../../base/time.ts'
+import { type Millis, untilBeat } from '../../base/time.ts'
 import { MemoryBudget, scaleOf } from '../../native/engine/cluster/node/shared/memory-budget.ts'
 import { garbageCollector } from '../system/garbage.ts'
 
@@ -100,7 +100,9 @@ export class MemoryGuard {
       this.budget.mayFindRoom = true
       if (hasGrown) this.#collect()
     }
-    this.#lookIn(Math.min(LONGEST_PAUSE_MS, Math.max(SHORTEST_PAUSE_MS, far / MOST_GROWTH_PER_MS)))
+    this.#lookIn(
+      Math.min(untilBeat(Date.now(), LONGEST_PAUSE_MS), Math.max(SHORTEST_PAUSE_MS, far / MOST_GROWTH_PER_MS)),
+    )
   }
 
   /** Collects garbage, and ends the waiting of writes if that has not helped. */

@@ -2,9 +2,9 @@
 
 import { performance } from 'node:perf_hooks'
 import { cpuUsage, memoryUsage } from 'node:process'
-import { clearInterval, setInterval } from 'node:timers'
+import { clearTimeout, setTimeout } from 'node:timers'
 import type { Counting, Usage } from '../../api/runtime/metrics.ts'
-import type { Millis } from '../../base/time.ts'
+import { type Millis, untilBeat } from '../../base/time.ts'
 import { allocateMeters } from '../../telemetry/metric/memory.ts'
 import { Meters } from '../../telemetry/metric/meters.ts'
 import { openTelemetry } from './otel.ts'
@@ -52,18 +52,19 @@ export function measureThread(
   const busy = meters.fixed('troupe_event_loop_busy_seconds_total', [thread])
   const delay = meters.fixed('troupe_event_loop_delay_seconds', [thread])
   const heap = meters.fixed('troupe_heap_bytes', [thread])
-  let due = performance.now() + PERIOD_MS
+  let due = Number.POSITIVE_INFINITY
+  let timer: NodeJS.Timeout
   const measure = (): void => {
     const now = performance.now()
     const delayMs = Math.max(0, now - due)
     delay.record(delayMs)
-    due = now + PERIOD_MS
+    const pause = untilBeat(Date.now(), PERIOD_MS)
+    due = now + pause
+    timer = setTimeout(measure, pause).unref()
     busy.set(performance.eventLoopUtilization().active / 1000)
     heap.set(memoryUsage().heapUsed)
     also(delayMs)
   }
-  const timer = setInterval(measure, PERIOD_MS)
-  timer.unref()
   measure()
-  return () => clearInterval(timer)
+  return () => clearTimeout(timer)
 }

@@ -1,11 +1,13 @@
 /** Finds out which actor blocks the event loop, and reports it while the event loop is still blocked. */
 
 import type Inspector from 'node:inspector'
-import { setInterval } from 'node:timers'
+import { performance } from 'node:perf_hooks'
+import { hrtime } from 'node:process'
+import { setTimeout } from 'node:timers'
 import { isMainThread, type Worker } from 'node:worker_threads'
 import type { ProcessContext } from '../../api/actor/process/program.ts'
 import type { LogFormat } from '../../api/runtime/option-table.ts'
-import type { Millis } from '../../base/time.ts'
+import { type Millis, untilBeat } from '../../base/time.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { LevelTable } from '../../telemetry/log/levels.ts'
 import type { ProcessLog } from '../log/process-log.ts'
@@ -13,18 +15,24 @@ import { startOwnThread, threadFile } from './thread-file.ts'
 
 /** How often the event loop shows the watching thread that it is not blocked. */
 export const BEAT_MS: Millis = 50
+/** The same while the event loop is idle. These beats share their wake-ups with those of leases. */
+const IDLE_BEAT_MS: Millis = 1000 / 3
+/** An event loop is idle if it has worked for less than this part of the time since its last beat. */
+const IDLE_SHARE = 0.05
 
 /** The global function by which the watching thread lets the main thread tell which code runs. */
 export const TELL_RUNNING = 'troupe.running'
 
 /** The facts that the event loop shares with the watching thread, as indices of their shared memory. */
-export const SIGN = { beats: 0, isExempt: 1, isAsking: 2 } as const
+export const SIGN = { beats: 0, isExempt: 1, isAsking: 2, dueAt: 3 } as const
 
 /** How long a process that ends waits for the watching thread to close its session of the inspector. */
 const LAST_QUESTION_MS: Millis = 1_000
 const MOST_FRAMES = 200
 
-const signs = new Int32Array(new SharedArrayBuffer(12))
+/** Fake timers that a test installs later do not replace this copy. */
+const processNanos = hrtime.bigint.bind(hrtime)
+const signs = new Int32Array(new SharedArrayBuffer(16))
 let isWatching = false
 /** The logs of the open programs that have handlers. */
 const programs = new Set<ProcessLog>()
@@ -58,7 +66,14 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
     Atomics.store(signs, SIGN.isExempt, 1)
     Atomics.wait(signs, SIGN.isAsking, 1, LAST_QUESTION_MS)
   })
+  let use = performance.eventLoopUtilization()
   const beat = (): void => {
+    const before = use
+    use = performance.eventLoopUtilization()
+    const isIdle = performance.eventLoopUtilization(use, before).utilization < IDLE_SHARE
+    const pause = isIdle ? Math.min(untilBeat(Date.now(), IDLE_BEAT_MS), IDLE_BEAT_MS + 2) : BEAT_MS
+    setTimeout(beat, pause).unref()
+    Atomics.store(signs, SIGN.dueAt, isIdle ? processMs() + pause : processMs())
     Atomics.add(signs, SIGN.beats, 1)
     // Do not report while a debugger stops the event loop on purpose, or without an open program, which could be
     // harmed.
@@ -66,7 +81,11 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
     Atomics.store(signs, SIGN.isExempt, isExempt ? 1 : 0)
   }
   beat()
-  setInterval(beat, BEAT_MS).unref()
+}
+
+/** The time of the clock that all threads share. Its lowest 32 bits are enough for short differences. */
+export function processMs(): Millis {
+  return Number(BigInt.asIntN(32, processNanos() / 1_000_000n))
 }
 
 function running({ current }: ProcessContext): Running {

@@ -2,7 +2,7 @@
 
 import { type Pauses, pauseLength, withJitter } from '../../../base/backoff.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
+import { type Millis, nextBeat, type TimePorts, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
 import { isTransient, retryDelay } from '../../../call/retry.ts'
@@ -451,7 +451,7 @@ class NearShards {
 
   #checkLater(): void {
     const { clock, scheduler } = this.#time
-    scheduler.at(clock.now() + LOOK_MS, () => {
+    scheduler.at(nextBeat(clock, LOOK_MS), () => {
       if (this.#closed.aborted) return
       if (this.#isSlow !== (this.#shards.isSlow?.() === true)) {
         this.#isSlow = !this.#isSlow

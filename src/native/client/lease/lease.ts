@@ -47,6 +47,7 @@ import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, tokenNumber } from '../route/parts.ts'
 import { ENDLESS, type Router, type Subscriber } from '../route/router.ts'
 import { watch } from '../stream/watch.ts'
+import { LeaseBeat } from './lease-beat.ts'
 import { RangedKeys } from './ranged-keys.ts'
 import { SessionLease } from './session-lease.ts'
 
@@ -64,9 +65,11 @@ export class NativeLeases implements LeaseFacet {
   readonly #router: Router
   readonly #known = new RecentNames<KnownLock>()
   readonly #throttle: Throttle
+  readonly #beat: LeaseBeat
 
   constructor(router: Router) {
     this.#router = router
+    this.#beat = new LeaseBeat(router)
     this.#throttle = new Throttle(router.scheduler)
   }
 
@@ -117,8 +120,8 @@ export class NativeLeases implements LeaseFacet {
     const { clock } = this.#router
     const begun = clock.now()
     const { lease, granted } = SessionLease.begin(this.#router, this.#shardOf(name), known.ttlFor(ttl), call)
-    // Only the locks of entities are in step. An application may have so many that their burst would block the program.
-    lease.isInStep = pauseLimit !== undefined
+    // Only the locks of entities share a beat. An application may have so many that their burst would block the program.
+    if (pauseLimit !== undefined) lease.beat = this.#beat
     granted.then(
       () => known.granted(clock.now() - begun),
       () => {},

@@ -7,8 +7,8 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeGrant, encodeLease, encodeTie, LEASE_COMMAND } from '../../format/command/lease.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { commandVerb, type Done } from '../route/body.ts'
-import { Operation, type Verb } from '../route/operation.ts'
+import { commandVerb, type Done, type Encode } from '../route/body.ts'
+import type { Verb } from '../route/operation.ts'
 import type { Renewals } from '../route/renewer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream } from '../stream/shard-stream.ts'
@@ -22,8 +22,6 @@ const REVOKE: Verb<Done> = { ...commandVerb(LEASE_COMMAND.revoke), isWrite: fals
  * The part of the ttl by which the owner gives up earlier than the cluster, as a margin for clocks of different speed.
  */
 const MARGIN = 1 / 16
-/** The keep-alives of leases that are in step leave at multiples of this time: just below a third of the shortest ttl. */
-const BEAT_MS: Millis = 333
 /** Pause before a lease is revoked again after a failure. */
 const RETRY_DELAY_MS: Millis = 1000
 
@@ -35,12 +33,14 @@ export class SessionLease implements Subscriber {
   readonly id: number
   readonly shard: number
   readonly ttl: Millis
-  /** Whether its keep-alives leave together with those of other such leases, and share frames and rounds of reads. */
-  isInStep = false
+  /** Renews the lease together with others, once it is granted. Without it, the lease has a timer of its own. */
+  beat: { add(lease: SessionLease): void } | undefined
   readonly #router: Router
   readonly #controller = new AbortController()
   /** When the last answered keep-alive was sent, by this thread or by the renewer. */
   #renewedAt: Millis
+  /** When the last keep-alive was sent. */
+  #sentAt: Millis
   #renewals: Renewals | undefined
   #timer: Timer | undefined
   #isEnded = false
@@ -58,6 +58,7 @@ export class SessionLease implements Subscriber {
     this.shard = shard
     this.ttl = ttl
     this.#renewedAt = router.clock.now()
+    this.#sentAt = this.#renewedAt
   }
 
   /**
@@ -89,15 +90,15 @@ export class SessionLease implements Subscriber {
     ttl: Millis,
     options: CallOptions,
   ): { readonly lease: SessionLease; readonly granted: Promise<void> } {
-    const begun = router.clock.now()
     const lease = new SessionLease(router, randomId(router.random), shard, Math.ceil(ttl))
     const granted = router
       .ask(GRANT, shard, options, (writer) => encodeGrant(writer, lease.id, lease.ttl))
       .then(() => {
         if (lease.#isEnded) return
         router.subscribers.add(lease)
-        // The lease lasts from the moment when it was asked for.
-        lease.#keepFrom(begun)
+        // The lease lasts from the moment when it was asked for, so its first keep-alive may not wait for a beat.
+        lease.#keepLater()
+        lease.beat?.add(lease)
       })
     return { lease, granted }
   }
@@ -179,12 +180,8 @@ export class SessionLease implements Subscriber {
   }
 
   async #revoke(options: CallOptions): Promise<void> {
-    await this.#router.submit(new Operation(REVOKE, { shard: this.shard, value: this.#body() }), options)
+    await this.#router.ask(REVOKE, this.shard, options, (writer) => encodeLease(writer, this.id))
     this.#isGone = true
-  }
-
-  #body(): Uint8Array {
-    return this.#router.bodies.write((writer) => encodeLease(writer, this.id))
   }
 
   get #validUntil(): Millis {
@@ -204,33 +201,49 @@ export class SessionLease implements Subscriber {
     this.#renewals.answeredAt = this.#router.clock.now()
   }
 
-  #keepFrom(last: Millis): void {
-    const due = last + this.ttl / 3
-    const at = Math.min(this.isInStep ? due - (due % BEAT_MS) : due, this.#validUntil)
+  #keepLater(): void {
     this.#timer?.cancel()
-    this.#timer = this.#router.scheduler.at(at, () => this.#keep())
+    this.#timer = this.#router.scheduler.at(Math.min(this.#sentAt + this.ttl / 3, this.#validUntil), () => this.#keep())
   }
 
   /** Extends the lease three times in each ttl. An answer counts if it arrives before the lease ends. */
   #keep(): void {
-    if (this.#isEnded) return
-    const { clock } = this.#router
-    const now = clock.now()
-    if (this.#hasRunOut(now)) {
-      this.#lose('was not kept alive in time')
-      return
+    if (this.#isEnded || this.lost.aborted) return
+    SessionLease.renew(this.#router, this.shard, [this])
+    if (this.beat === undefined) this.#keepLater()
+  }
+
+  /** Whether a keep-alive cannot wait for the next beat. A lease that may run out before that sets its own timer. */
+  isDueBefore(nextBeat: Millis): boolean {
+    if (this.lost.aborted) return false
+    this.#timer?.cancel()
+    this.#timer = undefined
+    if (this.#hasRunOut(nextBeat)) this.#timer = this.#router.scheduler.at(this.#validUntil, () => void this.lost)
+    return this.#sentAt + this.ttl / 3 < nextBeat
+  }
+
+  /** Sends one keep-alive for these leases of a shard. */
+  static renew(router: Router, shard: number, leases: readonly SessionLease[]): void {
+    const now = router.clock.now()
+    let timeout = 0
+    for (const lease of leases) {
+      lease.#sentAt = now
+      if (lease.#isTied) lease.tie()
+      timeout = Math.max(timeout, lease.beat === undefined ? lease.#validUntil - now : lease.ttl)
     }
-    this.#keepFrom(now)
-    if (this.#isTied) this.tie()
-    const asked = new Operation(KEEP_ALIVE, { shard: this.shard, value: this.#body() })
-    this.#router.submit(asked, { timeout: this.#renewals === undefined ? this.#validUntil - now : this.ttl }).then(
-      (exists) => {
-        if (exists) this.#renewed(now)
-        else this.ended()
+    const encode: Encode = (writer) => {
+      for (const { id } of leases) encodeLease(writer, id)
+    }
+    router.ask(KEEP_ALIVE, shard, { timeout }, encode).then(
+      (missing) => {
+        for (const lease of leases)
+          if (missing.includes(lease.id)) lease.ended()
+          else lease.#renewed(now)
       },
       // Other failures need no handling, because the next keep-alive follows in time.
       (error: unknown) => {
-        if (isTroupeError(error, 'MIGRATED')) this.#lose(`has ended (${error.message})`, error)
+        if (isTroupeError(error, 'MIGRATED'))
+          for (const lease of leases) lease.#lose(`has ended (${error.message})`, error)
       },
     )
   }

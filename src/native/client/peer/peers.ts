@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { Pace } from '../../../base/pace.ts'
 import { randomId } from '../../../base/random.ts'
-import type { Millis, Timer } from '../../../base/time.ts'
+import { type Millis, nextBeat, type Timer } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import type { Membership, Peer, PeerHandler, Peers } from '../../../contract/contract.ts'
 import {
@@ -224,7 +224,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
 
   #beat(): void {
     const { clock, scheduler } = this.#router
-    this.#heartbeat = scheduler.at(clock.now() + HEARTBEAT_MS, () => {
+    this.#heartbeat = scheduler.at(nextBeat(clock, HEARTBEAT_MS), () => {
       if (this.#renewals !== undefined) {
         this.#renewals.sentAt = clock.now()
         this.#renewals.answeredAt = clock.now()

@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { encodeHeaders } from '../../../base/binary/headers.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
-import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
+import { type Millis, nextBeat, type TimePorts, type Timer } from '../../../base/time.ts'
 import type { TracedCall } from '../../../telemetry/span.ts'
 import { withTrace } from '../../../telemetry/trace/headers.ts'
 import { type Channel, sendView } from '../../format/wire/channel.ts'
@@ -404,7 +404,8 @@ export class Link implements Carrier {
   #checkLater(): void {
     if (this.#idleChecks === 0 || this.#check !== undefined) return
     const { clock, scheduler } = this.#ports
-    this.#check = scheduler.at(clock.now() + CHECK_MS, () => {
+    const isIdle = !this.#isAsked && this.#operations.calls === 0
+    this.#check = scheduler.at(isIdle ? nextBeat(clock, CHECK_MS) : clock.now() + CHECK_MS, () => {
       this.#check = undefined
       if (!this.#isOpen) return
       const isBusy = this.#operations.calls > 0

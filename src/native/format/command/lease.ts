@@ -123,6 +123,14 @@ export function encodeGrant(writer: ByteWriter, lease: number, ttlMs: number): v
   writer.u53(ttlMs)
 }
 
+/** Reads a keep-alive, or its answer. */
+export function readLeaseIds(bytes: Uint8Array): readonly number[] {
+  const reader = new ByteReader(bytes)
+  const leases: number[] = []
+  while (reader.remaining > 0) leases.push(reader.u53())
+  return leases
+}
+
 export function encodeLease(writer: ByteWriter, lease: number): void {
   writer.u53(lease)
 }

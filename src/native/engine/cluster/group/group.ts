@@ -3,6 +3,7 @@
 import { TroupeError } from '../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
+import { readLeaseIds } from '../../../format/command/lease.ts'
 import type { Level } from '../../../format/command/level.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
 import type { Hosted } from '../../host/host.ts'
@@ -14,7 +15,6 @@ import type { Entry, RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite 
 import type { PeerProgress, Raft } from '../../protocol/raft/raft.ts'
 import { isDamagedCopy } from '../../records/cold-store.ts'
 import type { LeaderTime } from '../leader/leader-time.ts'
-import { readLeases } from '../leader/leases.ts'
 import type { MajorityClock } from '../leader/majority-clock.ts'
 import { LOADING, leaderHint, refusal, staleMessage } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
@@ -336,7 +336,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   read(source: Source, { id, operation, shard, bytes }: Request, index?: LogIndex): void {
     this.readCount++
     this.needsReview = true
-    if (operation === OPERATION.keepAlive) readLeases(bytes)
+    if (operation === OPERATION.keepAlive) readLeaseIds(bytes)
     const wantsMark = operation === OPERATION.markedQuery
     const read = {
       source,

@@ -9,6 +9,7 @@ import { type LeaderMicros, nameShard, withDate } from '../../../format/command/
 import { commandsOfBundle } from '../../../format/command/bundle.ts'
 import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
+import { readLeaseIds } from '../../../format/command/lease.ts'
 import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { withMoment } from '../../../format/wire/moment.ts'
@@ -21,7 +22,6 @@ import type { RaftOutput } from '../../protocol/raft/message.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
 import { isDamagedBlock } from '../../records/cold-store.ts'
 import { DueTimer, LeaderTime } from '../leader/leader-time.ts'
-import { readLeases } from '../leader/leases.ts'
 import type { MajorityClock } from '../leader/majority-clock.ts'
 import { preparedId } from '../leader/orphans.ts'
 import type { ShardSender } from '../leader/outbox-relay.ts'
@@ -281,7 +281,7 @@ export class ShardReplica {
       return
     }
     if (operation === OPERATION.keepAlive) {
-      this.#keepAlive(source, id, readLeases(bytes))
+      this.#keepAlive(source, id, readLeaseIds(bytes))
       return
     }
     if (operation === OPERATION.copy) {

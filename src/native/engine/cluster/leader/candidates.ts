@@ -4,7 +4,7 @@
  * long before its lease ends.
  */
 
-import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import { type Millis, nextBeat, type TimePorts, type Timer } from '../../../../base/time.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
 import { encodeLeaseRemaining, GRANT_MAP, LEASE_COMMAND, LOCK_MAP } from '../../../format/command/lease.ts'
 import type { LeaseView } from '../../machine/table/leader-view.ts'
@@ -48,7 +48,7 @@ export class Candidates {
 
   #reviewLater(): void {
     const { clock, scheduler } = this.#ports
-    this.#timer = scheduler.at(clock.now() + REVIEW_MS, () => {
+    this.#timer = scheduler.at(this.#absent.size > 0 ? clock.now() + REVIEW_MS : nextBeat(clock, REVIEW_MS), () => {
       this.#timer = undefined
       if (this.#ports.isActive()) this.#review()
     })

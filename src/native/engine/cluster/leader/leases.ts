@@ -4,7 +4,7 @@
  * and frequent changes of leader would keep its locks for ever.
  */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
@@ -39,13 +39,6 @@ const RETRY_DELAY_MS: Millis = 100
 const NOTE_MS: Millis = 1000
 /** The most leases in one command, so that the command stays small. */
 const NOTED_LEASES = 4096
-
-export function readLeases(bytes: Uint8Array): readonly number[] {
-  const reader = new ByteReader(bytes)
-  const leases: number[] = []
-  while (reader.remaining > 0) leases.push(reader.u53())
-  return leases
-}
 
 interface Kept {
   readonly id: number
@@ -104,6 +97,11 @@ export class LeaseKeeper {
         this.#deadlines.update(kept.deadline, now + kept.ttlMs / 2)
         if (kept.notedAt !== undefined) noted.push(kept)
       } else if (kept !== undefined || !this.#ports.leases().has(lease)) missing.u53(lease)
+    }
+    // Move the timer along, so that it does not wake this thread in vain. A new lease still needs its review.
+    if (this.#ports.leases().version === this.#version && this.#deadlines.lowest > this.#wakesAt) {
+      this.#wakesAt = Number.POSITIVE_INFINITY
+      this.#wakeAt(this.#deadlines.lowest)
     }
     if (noted.length === 0) source.reply(id, REPLY.answered, missing.take())
     else this.#restore(noted, (status, bytes) => source.reply(id, status, bytes ?? missing.take()))

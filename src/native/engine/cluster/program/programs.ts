@@ -8,7 +8,7 @@
 import { ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import { Pace } from '../../../../base/pace.ts'
-import type { Clock, Millis, Scheduler, Timer } from '../../../../base/time.ts'
+import { type Clock, type Millis, nextBeat, type Scheduler, type Timer } from '../../../../base/time.ts'
 import {
   ITEM,
   ITEM_HEAD_BYTES,
@@ -377,7 +377,7 @@ export class ProgramRelay {
   #checkLater(): void {
     const { clock, scheduler } = this.#ports.time
     if (this.#check !== undefined || this.#locals.size === 0) return
-    this.#check = scheduler.at(clock.now() + CHECK_MS, () => {
+    this.#check = scheduler.at(nextBeat(clock, CHECK_MS), () => {
       this.#check = undefined
       const silent = [...this.#locals].filter((program) => ++program.silentChecks >= SILENT_CHECKS)
       for (const program of silent) this.#remove(program)

@@ -4,6 +4,7 @@ import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { Millis } from '../../../../../src/base/time.ts'
 import type { CallOptions } from '../../../../../src/contract/contract.ts'
 import { NativeLeases } from '../../../../../src/native/client/lease/lease.ts'
+import { LeaseBeat } from '../../../../../src/native/client/lease/lease-beat.ts'
 import { SessionLease } from '../../../../../src/native/client/lease/session-lease.ts'
 import { Bodies } from '../../../../../src/native/client/route/body.ts'
 import type { Operation } from '../../../../../src/native/client/route/operation.ts'
@@ -34,17 +35,33 @@ describe('a session lease', () => {
     })
   }
 
-  test('leases that are in step send their keep-alives together, although they began at different times', async () => {
+  test('leases with one beat share their keep-alives, although they began at different times', async () => {
     const time = new VirtualTime()
     const router = routerOf(time, 1)
+    const beat = new LeaseBeat(router)
+    const leases: SessionLease[] = []
     for (const ttl of [1000, 1000, 2000, 10_000]) {
-      SessionLease.begin(router, 0, ttl, {}).lease.isInStep = true
+      leases.push(Object.assign(SessionLease.begin(router, 0, ttl, {}).lease, { beat }))
       await time.advance(70)
     }
-    const moments = new Set<Millis>()
-    vi.spyOn(router, 'submit').mockImplementation(async () => moments.add(time.now()))
+    await time.advance(1000)
+    const ask = vi.spyOn(router, 'ask')
     await time.advance(10_000)
-    expect(moments.size).toBe(30)
+    expect(ask).toHaveBeenCalledTimes(30)
+    expect(leases.filter(({ lost }) => lost.aborted)).toEqual([])
+  })
+
+  test('a lease with a beat announces its loss on time, although nobody asks for it', async () => {
+    const time = new VirtualTime()
+    const router = routerOf(time, 1)
+    const lease = Object.assign(SessionLease.begin(router, 0, 1000, {}).lease, { beat: new LeaseBeat(router) })
+    const { lost } = lease
+    await time.advance(1)
+    vi.spyOn(router, 'ask').mockImplementation(() => new Promise(() => {}))
+    await time.advance(935)
+    expect(lost.aborted).toBe(false)
+    await time.advance(2)
+    expect(lost.aborted).toBe(true)
   })
 
   test('a process that gets no replies considers its lease lost before the cluster gives the lock to others', async () => {

@@ -10,7 +10,7 @@
  */
 
 import type { NodeId } from '../../../../../base/identity.ts'
-import type { Clock, Millis, Scheduler, Timer } from '../../../../../base/time.ts'
+import { type Clock, type Millis, type Scheduler, type Timer, untilBeat } from '../../../../../base/time.ts'
 import type { Liveness } from '../../../protocol/core.ts'
 import { NO_SCORE, type Score, type ToldScore } from '../../../wire/score.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
@@ -265,9 +265,7 @@ export class NodeLiveness implements Liveness {
    * and not once for each peer.
    */
   #untilNextBeat(): Millis {
-    const beatMs = this.#hasWork ? WORKING_HEARTBEAT_MS : NODE_HEARTBEAT_MS
-    const rest = beatMs - (this.#clock.wallTime() % beatMs)
-    return rest < beatMs / 2 ? rest + beatMs : rest
+    return untilBeat(this.#clock.wallTime(), this.#hasWork ? WORKING_HEARTBEAT_MS : NODE_HEARTBEAT_MS)
   }
 
   #isInTime({ delay }: Peer, now: Millis): boolean {
