@@ -48,7 +48,7 @@ export const COMMIT = [
   {
     name: 'send the keyed messages of a commit through the outbox',
     file: 'native/client/queue/effects.js',
-    find: 'const isHeld = order !== undefined && this.#ports.router.sessions.level >= STRICT_LEVEL;',
+    find: 'const isHeld = order !== undefined && this.#ports.router.sessions.level >= LEVEL_0_4;',
     replace: 'const isHeld = false;',
     seeds: 10,
     options: TURNS,

@@ -3,7 +3,7 @@ import type { NodeId } from '../../src/base/identity.ts'
 import type { Millis } from '../../src/base/time.ts'
 import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/entry/index.ts'
 import { simulateWorkload } from '../../src/entry/simulation.ts'
-import { LOSSLESS_LEVEL } from '../../src/native/format/command/level.ts'
+import { LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { EPOCH } from '../../src/testing/simulation/world/event-queue.ts'
 import { Scene } from './scene.ts'
 
@@ -134,7 +134,7 @@ describe('one wrong clock of three', () => {
     scene.close()
   })
 
-  test.each([{}, { level: LOSSLESS_LEVEL }])(
+  test.each([{}, { level: LEVEL_0_3 }])(
     'a leader whose clock stays a day ahead moves no deadline: %o',
     async (options) => {
       const scene = await Scene.begin(options)

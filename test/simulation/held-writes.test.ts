@@ -5,7 +5,7 @@ import { Link } from '../../src/native/client/route/link.ts'
 import { Router } from '../../src/native/client/route/router.ts'
 import { refusal } from '../../src/native/engine/cluster/stream/refusal.ts'
 import { STATUS } from '../../src/native/format/command/command.ts'
-import { LEVEL, LOSSLESS_LEVEL } from '../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { OPERATION, REPLY } from '../../src/native/format/wire/request.ts'
 import { Scene } from './scene.ts'
 
@@ -94,7 +94,7 @@ test('a write among waiting sets keeps its condition, its kind and its ack', asy
 
 test('a write that has waited for most of its time ends with TIMEOUT, and not with an unknown outcome', async () => {
   // At this level, each write waits for the end of the one before.
-  await begin({ level: LOSSLESS_LEVEL })
+  await begin({ level: LEVEL_0_3 })
   expect(await load(500, () => map.delete('z', { timeout: 200 }))).toEqual(['ok', 'TIMEOUT'])
 })
 

@@ -8,7 +8,7 @@ import { BALANCE_LIMITS } from '../../src/native/engine/cluster/member/balancer.
 import { examineDirectory, giveUpDamage } from '../../src/native/engine/cluster/rescue/repair-directory.ts'
 import { withParity } from '../../src/native/engine/host/snapshot/parity.ts'
 import { damagedBlock } from '../../src/native/engine/records/cold-store.ts'
-import { CORRECTED_LEVEL, LEVEL } from '../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_2 } from '../../src/native/format/command/level.ts'
 import { catchUp } from '../../src/testing/simulation/run/catch-up.ts'
 import type { VirtualDisk } from '../../src/testing/simulation/world/disk.ts'
 import { Scene, type SceneOptions } from './scene.ts'
@@ -487,7 +487,7 @@ test('a node that an operator has made a cluster of its own starts from its cold
 })
 
 test('snapshots have all values until the last node is upgraded, so that a node can go back without its cold files', async () => {
-  await beginWarm({ nodes: 3, level: CORRECTED_LEVEL })
+  await beginWarm({ nodes: 3, level: LEVEL_0_2 })
   const { cluster } = scene
   const [first, ...others] = cluster.nodes as [NodeId, NodeId, NodeId]
   const upgrade = async (node: NodeId): Promise<void> => {

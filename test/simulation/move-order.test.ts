@@ -3,7 +3,7 @@ import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type MapDefinition, type Troupe } from '../../src/entry/index.ts'
 import { RetryTimer } from '../../src/native/client/route/retry-timer.ts'
-import { LEVEL, LOSSLESS_LEVEL } from '../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { ClientConnections } from '../../src/testing/simulation/cluster/client-connections.ts'
 import type { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
@@ -187,7 +187,7 @@ test('writes to different keys, and to one key of a map that is sharded by hash,
 
 test('a write that ends while it waits for an earlier one has no effect, and holds up no later one', async () => {
   // At this level, each write waits for the end of the one before.
-  await begin({ level: LOSSLESS_LEVEL })
+  await begin({ level: LEVEL_0_3 })
   const map = troupe.map(events)
   const abort = new AbortController()
   const calls = [

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type PaxosMap } from '../../src/entry/index.ts'
 import { Paxos } from '../../src/native/engine/protocol/paxos/paxos.ts'
-import { LOSSLESS_LEVEL } from '../../src/native/format/command/level.ts'
+import { LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { Scene } from './scene.ts'
 
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
@@ -139,7 +139,7 @@ test('writes that follow each other keep their order while other programs write 
 })
 
 test('a program writes its registers in the former format until the cluster has level 5', async () => {
-  scene = await Scene.begin({ level: LOSSLESS_LEVEL })
+  scene = await Scene.begin({ level: LEVEL_0_3 })
   const map = scene.application().troupe.map(flags)
   const submitted = vi.spyOn(Paxos.prototype, 'submit')
   await scene.settled(Promise.all([map.set('a', 1), map.delete('a'), map.set('a', 2)]))

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, defineQueue } from '../../src/entry/index.ts'
-import { CORRECTED_LEVEL, LEVEL } from '../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_2 } from '../../src/native/format/command/level.ts'
 import { Scene } from './scene.ts'
 
 const NEXT = LEVEL + 1
@@ -86,14 +86,14 @@ test('the cluster uses no new kinds of log entries while one member is not upgra
 })
 
 test('once a lost node with an old version is replaced, the cluster uses the new kinds of log entries', async () => {
-  scene = await Scene.begin({ level: CORRECTED_LEVEL - 1 })
+  scene = await Scene.begin({ level: LEVEL_0_2 - 1 })
   const { cluster } = scene
   const [lost, ...others] = cluster.nodes
   if (lost === undefined) throw new Error('there are three')
   cluster.crash(lost)
   for (const node of others) await upgrade(node, LEVEL)
   await scene.pass(5000)
-  expect(others.map((node) => levelOf(node))).toEqual([CORRECTED_LEVEL - 1, CORRECTED_LEVEL - 1])
+  expect(others.map((node) => levelOf(node))).toEqual([LEVEL_0_2 - 1, LEVEL_0_2 - 1])
   cluster.install(lost, LEVEL)
   cluster.replace(lost)
   cluster.restart(lost)

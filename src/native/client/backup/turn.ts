@@ -5,7 +5,7 @@ import { randomId } from '../../../base/random.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { COMMAND, type CommandReply, decodeCommandReply } from '../../format/command/command.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { MARK_COMMAND, writeMark } from '../../format/command/map-mark.ts'
 import {
   encodeRestore,
@@ -55,7 +55,7 @@ export class RestoreTurn {
   static async next(router: Router, options: CallOptions): Promise<RestoreTurn> {
     await router.whenReady(options)
     const none = new RestoreTurn(router, NO_TURN, options)
-    if (router.sessions.level < STRICT_LEVEL) return none
+    if (router.sessions.level < LEVEL_0_4) return none
     const round = roundOf((await none.step(0, { type: 'lastTurn', backup: 1 })).revision) + 1
     return new RestoreTurn(router, round * TURNS_IN_ROUND + (randomId(router.random) % TURNS_IN_ROUND), options)
   }

@@ -7,7 +7,7 @@ import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { anonymousCommand } from '../../format/command/command.ts'
 import { INTENT_COMMAND, INTENT_MS, type Ticket, writePreparation } from '../../format/command/intent.ts'
-import { LOSSLESS_LEVEL, STANDBY_LEVEL, STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import type { Participant } from '../../format/wire/commit.ts'
 import { type Encode, encodeValue, idempotentVerb } from '../route/body.ts'
@@ -54,7 +54,7 @@ export class CommitAttempt {
 
   constructor(router: Router, plan: Plan) {
     this.id = plan.turn?.id ?? randomId(router.random)
-    this.isStrict = router.sessions.level >= STRICT_LEVEL
+    this.isStrict = router.sessions.level >= LEVEL_0_4
     this.#router = router
     this.#plan = plan
     this.#turn = plan.turn
@@ -99,7 +99,7 @@ export class CommitAttempt {
     const router = this.#router
     const { home, settles } = this.#plan
     const isPlain = !this.waits && !this.needsTurn && !settles && ![...parts.values()].some((own) => hasLifetimes(own))
-    const isDistant = router.sessions.level >= STANDBY_LEVEL && router.isNear(home) === false
+    const isDistant = router.sessions.level >= LEVEL_0_5 && router.isNear(home) === false
     const hasLeader = (shard: number): boolean =>
       router.leaderOf(shard) === router.leaderOf(home) && !router.avoids(shard)
     if (!isPlain || !isDistant || parts.size === 0 || ![home, ...parts.keys()].every(hasLeader)) return undefined
@@ -156,7 +156,7 @@ export async function inAttempts<Result>(
   plan: Plan,
   run: (attempt: CommitAttempt) => Promise<Result>,
 ): Promise<Result> {
-  if (router.sessions.level < LOSSLESS_LEVEL) throw skew()
+  if (router.sessions.level < LEVEL_0_3) throw skew()
   const { deadline } = plan
   let backoff: Backoff | undefined
   for (let isFirst = true; ; isFirst = false) {

@@ -6,7 +6,7 @@ import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, Fence, Place, RangeExpectation, Reserved, Turn } from '../../../contract/contract.ts'
 import { decidePart, type Order, putSincePart } from '../../format/command/intent.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import type { Participant } from '../../format/wire/commit.ts'
 import { RangedMaps } from '../map/ranged.ts'
@@ -82,7 +82,7 @@ export class Commits {
     const router = this.#router
     const deadline = new Deadline(router, options)
     await this.whenReady(keys, options)
-    if (router.sessions.level < STRICT_LEVEL) return undefined
+    if (router.sessions.level < LEVEL_0_4) return undefined
     const holds = (): readonly Hold[] =>
       keys.flatMap(({ map, key, until, isWritten }) =>
         until === undefined

@@ -8,7 +8,7 @@ import type { CallOptions, Fence, Place } from '../../../contract/contract.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { redeemPart } from '../../format/command/intent.ts'
 import { encodeVerify, placeOfLock } from '../../format/command/lease.ts'
-import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_3 } from '../../format/command/level.ts'
 import type { FencedWrites, GuardedWrite } from '../map/maps.ts'
 import { RangedMaps } from '../map/ranged.ts'
 import { ASK } from '../route/body.ts'
@@ -51,7 +51,7 @@ export class GuardedWrites implements FencedWrites {
     const leave = router.order.keep(turn)
     try {
       await this.#ranged.submit(turn, options, [orderedKey(map, key)])
-      if (router.sessions.level < LOSSLESS_LEVEL) throw skew(map)
+      if (router.sessions.level < LEVEL_0_3) throw skew(map)
       return await inAttempts(
         router,
         { home: guard.home(), settles: false, deadline, waits: true },

@@ -6,7 +6,7 @@ import { rangeInSlot, SLOTS, storedKey } from '../../../base/key/hash-range.ts'
 import { boundsOf } from '../../../base/key/key-interval.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
 import type { KeyRange, RangeExpectation } from '../../../contract/contract.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { RangeDigest, rangePart } from '../../format/command/range.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
@@ -17,7 +17,7 @@ const ENCODER = new TextEncoder()
 
 /** Throws unless all nodes can protect a range. The driver must know the shards already. */
 export function checkRangeLevel(router: Router): void {
-  if (router.sessions.level >= STRICT_LEVEL) return
+  if (router.sessions.level >= LEVEL_0_4) return
   throw new TroupeError(
     'VERSION_SKEW',
     'a transaction can scan a range only once all nodes run version 0.4.0 or later: upgrade them, and start those that are down',

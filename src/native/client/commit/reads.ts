@@ -11,7 +11,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { haveOneMoment, type SeenPlace } from '../../../contract/convention/moment.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { STANDBY_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_5 } from '../../format/command/level.ts'
 import { readMarked } from '../../format/wire/moment.ts'
 import { GET, MARKED_GET } from '../map/record.ts'
 import { refusal } from '../route/failure.ts'
@@ -149,7 +149,7 @@ export class Snapshots {
   }
 
   #find(keys: readonly Place[], options: CallOptions): Promise<readonly Found[]> {
-    const verb = this.#router.sessions.level >= STANDBY_LEVEL ? MARKED_FIND : FIND
+    const verb = this.#router.sessions.level >= LEVEL_0_5 ? MARKED_FIND : FIND
     return Promise.all(keys.map(({ map, key }) => this.#router.submit(new Operation(verb, { map, key }), options)))
   }
 }

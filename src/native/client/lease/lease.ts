@@ -40,7 +40,7 @@ import {
   type LockState,
   placeOfLock,
 } from '../../format/command/lease.ts'
-import { CORRECTED_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_2 } from '../../format/command/level.ts'
 import { ASK, commandVerb, orderedVerb, TRANSACTION } from '../route/body.ts'
 import { readPages } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
@@ -214,7 +214,7 @@ export class NativeLeases implements LeaseFacet {
       const call = { signal: end.signal, timeout: Number.POSITIVE_INFINITY }
       // Until all members have level 3, a waiting client gets no notice of its own, so it watches every change of the
       // lock.
-      const isTold = this.#router.sessions.level >= CORRECTED_LEVEL
+      const isTold = this.#router.sessions.level >= LEVEL_0_2
       const news = isTold ? { map: GRANT_MAP, key: `${lease.id}` } : { map: LOCK_MAP, key: asked.lock }
       // The leader ends the lease of a waiting client that has no watch open, and cannot tell it. So ask again.
       const onResumed = (): void =>

@@ -5,7 +5,7 @@ import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeGrant, encodeLease, encodeTie, LEASE_COMMAND } from '../../format/command/lease.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { commandVerb, type Done, type Encode } from '../route/body.ts'
 import type { Verb } from '../route/operation.ts'
@@ -112,7 +112,7 @@ export class SessionLease implements Subscriber {
   /** Lets the lease end when this program's connection closes. Each keep-alive tries again until the cluster can do that. */
   tie(): void {
     this.#isTied = true
-    if (!this.#isEnded && this.#router.sessions.level >= STRICT_LEVEL) this.#presence ??= this.#showPresence()
+    if (!this.#isEnded && this.#router.sessions.level >= LEVEL_0_4) this.#presence ??= this.#showPresence()
   }
 
   #showPresence(): ShardStream {

@@ -25,7 +25,7 @@ import type {
 import { type FoundEntry, type Page, type Selection, withTtl } from '../../../contract/model/eventual/page.ts'
 import type { Write } from '../../../contract/model/eventual/step.ts'
 import type { MapSize, MemberStatus } from '../../../contract/model/status.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   type EventualCall,
   isTimed,
@@ -115,7 +115,7 @@ export class NativeEventualMaps implements EventualMaps {
     key: string,
     options: EventualReadOptions & { readonly isDated?: boolean },
   ): Promise<EventualFound> {
-    const isDated = options.isDated === true && this.#router.sessions.level >= STRICT_LEVEL
+    const isDated = options.isDated === true && this.#router.sessions.level >= LEVEL_0_4
     const request = { type: 'read', map, key, isNewest: options.isNewest, isDated } as const
     const { items, seen, ageMs, ttl, time } = await this.#submit(
       isDated ? DATED_READ : READ,
@@ -237,7 +237,7 @@ export class NativeEventualMaps implements EventualMaps {
 
   async warrant(name: string, step: number, options: WarrantScope): Promise<string | undefined> {
     await this.#router.whenReady(options)
-    return this.#router.sessions.level < STRICT_LEVEL ? undefined : takeWarrant(this, name, step, options)
+    return this.#router.sessions.level < LEVEL_0_4 ? undefined : takeWarrant(this, name, step, options)
   }
 
   release(warrant: string, options: WarrantScope): Promise<void> {

@@ -41,7 +41,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { COMMAND, encodeHead } from '../../format/command/command.ts'
 import { encodeOperands, encodePut, encodeTake, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
-import { STANDBY_LEVEL, STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4, LEVEL_0_5 } from '../../format/command/level.ts'
 import { encodeTransaction, type Part } from '../../format/command/transaction.ts'
 import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
@@ -102,7 +102,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 
   get(map: string, key: string, options: KeyReadOptions): Promise<StoredValue | Absent> {
-    const isMarked = options.wantsMoment === true && this.#router.sessions.level >= STANDBY_LEVEL
+    const isMarked = options.wantsMoment === true && this.#router.sessions.level >= LEVEL_0_5
     return this.#submit(readOf(map, key, options, isMarked ? MARKED_GET : GET), options)
   }
 
@@ -173,13 +173,13 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 
   peek(map: string, key: string, options: CallOptions): Promise<Peeked> {
-    const verb = this.#router.sessions.level < STRICT_LEVEL ? PEEK : DATED_PEEK
+    const verb = this.#router.sessions.level < LEVEL_0_4 ? PEEK : DATED_PEEK
     return this.#submit(new Operation(verb, { map, key: keyIn(map, key) }), options)
   }
 
   async time(map: string, key: string, options: CallOptions): Promise<WallMillis | undefined> {
     if (!this.#router.routes.isKnown) await this.#router.whenReady(options)
-    return this.#router.sessions.level < STRICT_LEVEL ? undefined : (await this.peek(map, key, options)).time
+    return this.#router.sessions.level < LEVEL_0_4 ? undefined : (await this.peek(map, key, options)).time
   }
 
   touch(
@@ -244,7 +244,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   #byLevel<Answer>(options: CallOptions, send: (isStrict: boolean) => Promise<Answer>): Promise<Answer> {
     const router = this.#router
     return new Promise((resolve, reject) => {
-      const sendNow = async (): Promise<Answer> => send(router.sessions.level >= STRICT_LEVEL)
+      const sendNow = async (): Promise<Answer> => send(router.sessions.level >= LEVEL_0_4)
       router.onReady(() => resolve(sendNow()), reject, options)
     })
   }

@@ -10,7 +10,7 @@ import type { RetryPorts } from '../../../call/retry.ts'
 import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import type { Page, ScanQuery } from '../../format/command/command.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import { askForChange } from '../route/nodes.ts'
 import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
@@ -81,7 +81,7 @@ export class RangedMaps {
     await this.#afterWrites(map, options)
     await this.whenReady(options)
     const router = this.#router
-    if (router.sessions.level < STRICT_LEVEL) return this.#clearWhole(map, options)
+    if (router.sessions.level < LEVEL_0_4) return this.#clearWhole(map, options)
     return clearRanges(router, map, options, (round) => despiteMoves(router, options, round))
   }
 

@@ -5,7 +5,7 @@
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   CHANGES_PER_ROUND,
   type Change,
@@ -55,7 +55,7 @@ export class KnownRounds {
 
   /** The rounds of a write that was late so many times; undefined if a node might not understand them. */
   next(repeats: number): Rounds | undefined {
-    if (this.#sessions.level < STRICT_LEVEL) return undefined
+    if (this.#sessions.level < LEVEL_0_4) return undefined
     const after = this.#doubted
     return { after, until: Math.max(this.#seen + FIRST_ROUNDS * 2 ** repeats, after + FEWEST_ROUNDS) }
   }

@@ -10,7 +10,7 @@ import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, ChangedPlaces, MovedKey, Place } from '../../../contract/contract.ts'
 import { decodeGetReply, encodeGet, type GetReply } from '../../format/command/command.ts'
-import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_3 } from '../../format/command/level.ts'
 import { decodeShardChanges, FROM_NOW, MIGRATION_QUERY, type ShardChanges } from '../../format/command/migration.ts'
 import { intervalsOf } from '../../format/sharding/ranges.ts'
 import { scanSlots } from '../map/hash-ranges.ts'
@@ -94,7 +94,7 @@ async function findIn(shards: MigrationShards, { shard, places, found }: Search,
       const start = writer.length
       for (const place of rest) {
         if (writer.length - start > PAGE_BYTES) return
-        encodeGet(query, { level: LOSSLESS_LEVEL, map: place.map, key: keyIn(place) })
+        encodeGet(query, { level: LEVEL_0_3, map: place.map, key: keyIn(place) })
         writer.blob(query.lend())
       }
     })

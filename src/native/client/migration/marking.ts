@@ -9,7 +9,7 @@ import { pause } from '../../../call/pause.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, PauseOptions } from '../../../contract/contract.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   isSubject,
   MARK_LIMITS,
@@ -75,7 +75,7 @@ export async function pauseAll(
 ): Promise<void> {
   const { router } = shards
   const hashed = await shards.hashed(options)
-  const isFenced = router.sessions.level >= STRICT_LEVEL
+  const isFenced = router.sessions.level >= LEVEL_0_4
   const pauseIn = (shard: number): Promise<unknown> =>
     router.ask(isFenced ? PAUSE : PLAIN_PAUSE, shard, options, (writer) => {
       if (isFenced) writer.text(options.subject)

@@ -17,7 +17,7 @@ import { writeOutcome } from '../../format/command/child-loss.ts'
 import { COMMAND, encodeDelete } from '../../format/command/command.ts'
 import { encodeWrite, kindOfWrite, lifetimeOf } from '../../format/command/key.ts'
 import { encodeAcquire, encodeGrant, LEASE_COMMAND } from '../../format/command/lease.ts'
-import { type Level, STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4, type Level } from '../../format/command/level.ts'
 import { HIGHEST_FLOOR, LOAD_PART } from '../../format/command/migration.ts'
 import { writeMessageState } from '../../format/command/moved-message.ts'
 import { type ChildName, DEATHS, encodeBody } from '../../format/command/queue.ts'
@@ -172,7 +172,7 @@ export function groupParts({ topic, group, offsets, expires }: ItemOf<'group'>, 
   })
   const encode = (writer: ByteWriter): void => encodeGroupDelete(writer, { topic, group }, MEMBERS.renew)
   const parts = [{ kind: TOPIC_COMMAND.groupDelete, encode }, ...commits]
-  if (expires === undefined || commits.length === 0 || level < STRICT_LEVEL) return parts
+  if (expires === undefined || commits.length === 0 || level < LEVEL_0_4) return parts
   const keep = (writer: ByteWriter): void => encodeGroupKeep(writer, { topic, group, lease: 0 }, Math.ceil(expires))
   return [...parts, { kind: TOPIC_COMMAND.groupKeep, encode: keep }]
 }

@@ -5,7 +5,7 @@ import { TroupeError } from '../../../base/error.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ANSWER_HEAD_BYTES, encodeMaps } from '../../format/command/command.ts'
-import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_3 } from '../../format/command/level.ts'
 import { intervalsOf } from '../../format/sharding/ranges.ts'
 import { despiteMoves, RangedMaps } from '../map/ranged.ts'
 import { ASK, type Encode } from '../route/body.ts'
@@ -31,7 +31,7 @@ export class MigrationShards {
   /** Resolves with the hash shards. Rejects with `VERSION_SKEW` unless all nodes can migrate. */
   async hashed(options: CallOptions): Promise<readonly number[]> {
     const shards = await this.router.whenReady(options)
-    if (this.router.sessions.level >= LOSSLESS_LEVEL) return shards
+    if (this.router.sessions.level >= LEVEL_0_3) return shards
     throw new TroupeError(
       'VERSION_SKEW',
       'a cluster can migrate only once all nodes run version 0.3.0 or later: upgrade them, and start those that are down',

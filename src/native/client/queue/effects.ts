@@ -20,7 +20,7 @@ import { placeFrom } from '../../../contract/convention/spread.ts'
 import { partitionOf } from '../../../contract/convention/topic.ts'
 import { checkChildResult } from '../../../contract/errors.ts'
 import type { Order } from '../../format/command/intent.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   encodeArrive,
   encodeMessageId,
@@ -137,7 +137,7 @@ export class EffectParts {
     const { shard, part, order } = await (effect.type === 'send'
       ? this.#addressMessage(effect, home, options)
       : this.#addressRecord(effect, number, options))
-    const isHeld = order !== undefined && this.#ports.router.sessions.level >= STRICT_LEVEL
+    const isHeld = order !== undefined && this.#ports.router.sessions.level >= LEVEL_0_4
     if (isHeld) messages.push({ shard, part, order })
     if (shard === home) parts.push(part)
     else if (!isHeld) parts.push(emitPart(shard, part))

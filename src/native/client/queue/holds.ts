@@ -4,7 +4,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { Once } from '../../../call/once.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { STANDBY_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_5 } from '../../format/command/level.ts'
 import { encodeHold, QUEUE_COMMAND } from '../../format/command/queue.ts'
 import { commandVerb } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
@@ -25,7 +25,7 @@ export class Holds {
   /** Holds a key in the shard of its message, or with `''` the queue in all shards. */
   async hold({ queue, shard: own }: { queue: string; shard: number }, key: string, duration: Millis): Promise<void> {
     const router = this.#router
-    if (router.sessions.level < STANDBY_LEVEL)
+    if (router.sessions.level < LEVEL_0_5)
       throw new TroupeError(
         'UNSUPPORTED',
         'a queue slows down only once all nodes run version 0.5.0 or later: upgrade them',

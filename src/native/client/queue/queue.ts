@@ -28,7 +28,7 @@ import type {
 import { mergeConsumers, messageId, movedMessage, readMessageId } from '../../../contract/convention/message.ts'
 import { checkUnused, movedBeyondTtl, removedMessage } from '../../../contract/errors.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { LOSSLESS_LEVEL, STANDBY_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_3, LEVEL_0_5 } from '../../format/command/level.ts'
 import {
   decodeInspect,
   decodePeek,
@@ -215,7 +215,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   ): AsyncIterable<InspectedMessage> {
     const groups = await this.#router.whenReady(options)
     const begin = last === undefined ? { shard: 0, number: 0 } : readMessageId(last, groups.length)
-    const known = this.#router.sessions.level >= STANDBY_LEVEL ? key : undefined
+    const known = this.#router.sessions.level >= LEVEL_0_5 ? key : undefined
     let left = limit
     for (let { shard } = begin; shard < groups.length; shard++) {
       for (let after = shard === begin.shard ? begin.number : 0; left > 0; ) {
@@ -377,7 +377,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
 
   async reportDeaths(notices: NamedQueue, options: CallOptions): Promise<void> {
     await this.#router.whenReady(options)
-    if (this.#router.sessions.level < LOSSLESS_LEVEL) {
+    if (this.#router.sessions.level < LEVEL_0_3) {
       const text = 'a cluster reports deaths only once all nodes run version 0.3.0 or later: upgrade them'
       throw new TroupeError('VERSION_SKEW', text)
     }
@@ -461,7 +461,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
 
   async #stats(queue: string, options: CallOptions, key?: string): Promise<readonly StatsAnswer[]> {
     if (key !== undefined) await this.#router.whenReady(options)
-    if (key !== undefined && this.#router.sessions.level < STANDBY_LEVEL) {
+    if (key !== undefined && this.#router.sessions.level < LEVEL_0_5) {
       const text = 'a cluster counts and purges by key only once all nodes run version 0.5.0 or later: upgrade them'
       throw new TroupeError('UNSUPPORTED', text)
     }

@@ -4,7 +4,7 @@ import { required } from '../../../base/assert.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, NamedQueue, QueueRules } from '../../../contract/contract.ts'
 import { placeFrom } from '../../../contract/convention/spread.ts'
-import { CORRECTED_LEVEL, STANDBY_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_5 } from '../../format/command/level.ts'
 import {
   decodeSettingsAnswer,
   encodeConfigure,
@@ -160,7 +160,7 @@ export class QueueRuleBook {
   #knownTo(rules: QueueRules): QueueRules {
     if ((rules.attemptMs ?? rules.keyLimit) === undefined) return rules
     const { level } = this.#router.sessions
-    if (level >= (rules.keyLimit === undefined ? CORRECTED_LEVEL : STANDBY_LEVEL)) return rules
+    if (level >= (rules.keyLimit === undefined ? LEVEL_0_2 : LEVEL_0_5)) return rules
     const known = this.#reduced.get(rules)
     if (known?.level === level) return known.rules
     const reduced = rulesAt(level, rules)
@@ -228,7 +228,7 @@ export class QueueRuleBook {
 
 /** Leaves out the rules that a cluster of this level would refuse. */
 export function rulesAt(level: number, rules: QueueRules): QueueRules {
-  if (level >= STANDBY_LEVEL) return rules
+  if (level >= LEVEL_0_5) return rules
   const { attemptMs, keyLimit: _, ...first } = rules
-  return attemptMs === undefined || level < CORRECTED_LEVEL ? first : { ...first, attemptMs }
+  return attemptMs === undefined || level < LEVEL_0_2 ? first : { ...first, attemptMs }
 }

@@ -13,7 +13,7 @@ import { Spread } from '../../../contract/convention/spread.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { encodeFurtherSend } from '../../format/command/bundle.ts'
 import { COMMAND, STATUS } from '../../format/command/command.ts'
-import { CORRECTED_LEVEL, LOSSLESS_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_3 } from '../../format/command/level.ts'
 import {
   encodeBody,
   encodeContent,
@@ -197,7 +197,7 @@ export class Sender {
       return router.submit(large, options)
     }
     const shard = this.shardOf(queue, message)
-    const isSpread = router.sessions.level >= CORRECTED_LEVEL && !this.isSingle(queue)
+    const isSpread = router.sessions.level >= LEVEL_0_2 && !this.isSingle(queue)
     const isPlain = isSpread && hasNoOptions(message)
     if (isPlain && mayBundle(queue, message) && router.bundler.takes(options))
       return this.#bundle({ queue: queue.name, shard, timeout: options.timeout }, message)
@@ -293,7 +293,7 @@ export function sentOf({ status, revision, shard, receipt }: Done): Sent {
 
 /** Returns the error for a message with options that some nodes of the cluster would ignore. */
 export function skewOf({ sessions }: Router, { headers, deduplication }: OutgoingMessage): TroupeError | undefined {
-  if (sessions.level >= LOSSLESS_LEVEL) return undefined
+  if (sessions.level >= LEVEL_0_3) return undefined
   if (headers[MAX_ATTEMPTS_HEADER] === undefined && deduplication?.maxDelay === undefined) return undefined
   return new TroupeError(
     'UNSUPPORTED',

@@ -30,7 +30,7 @@ import { placeFrom } from '../../../contract/convention/spread.ts'
 import { COMMAND, encodeSet } from '../../format/command/command.ts'
 import { lifetimeOf } from '../../format/command/key.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/lease.ts'
-import { CORRECTED_LEVEL, LOSSLESS_LEVEL, STANDBY_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_5 } from '../../format/command/level.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
 import { OPERATION } from '../../format/wire/request.ts'
@@ -158,7 +158,7 @@ export class NativeTransactions implements Transactions {
     const written = mayShareRange ? await this.#ranged.commitInOneShard(keyed.map(stored), options, ranges) : undefined
     if (written !== undefined) return written
     // A message with a key makes its shard the home. That shard then needs no intent, and below level 5 no outbox.
-    const isFree = !namesHome(place) && options.fence === undefined && this.#router.sessions.level >= LOSSLESS_LEVEL
+    const isFree = !namesHome(place) && options.fence === undefined && this.#router.sessions.level >= LEVEL_0_3
     const ordered = isFree ? effects.find(isOrdered) : undefined
     const home = ordered ? await this.#effects.placeOf(ordered, options) : homeOf(place, effects, options.fence)
     const isAnywhere = isFree && ordered === undefined && named.length === 0
@@ -177,7 +177,7 @@ export class NativeTransactions implements Transactions {
     const router = this.#router
     const { fence } = options
     const shard = router.shardOf(place.map, place.key)
-    const isRelief = router.sessions.level >= STANDBY_LEVEL && effects.some((effect) => effect.isRelief === true)
+    const isRelief = router.sessions.level >= LEVEL_0_5 && effects.some((effect) => effect.isRelief === true)
     const verb = isRelief ? RELIEF : WRITE
     const draft: Draft = {
       home: shard,
@@ -235,7 +235,7 @@ export class NativeTransactions implements Transactions {
   }
 
   get #knowsSplices(): boolean {
-    return this.#router.sessions.level >= CORRECTED_LEVEL
+    return this.#router.sessions.level >= LEVEL_0_2
   }
 
   /** Finds the shard of the fence's lock. */

@@ -10,7 +10,7 @@ import type { CallOptions, Place } from '../../../contract/contract.ts'
 import { Invariants } from '../../../telemetry/log/invariants.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import type { Meters } from '../../../telemetry/metric/meters.ts'
-import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_3 } from '../../format/command/level.ts'
 import type { Reply } from '../../format/wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology, TROUBLE } from '../../format/wire/topology.ts'
 import { Bodies, type Encode } from './body.ts'
@@ -356,8 +356,7 @@ export class Router implements LinkHandler, RetryPorts {
     const abandon = (operation: Operation<unknown>): void =>
       this.reject(operation, closeError(operation, failed?.reason))
     this.#state = 'closing'
-    for (const operation of this.operations())
-      if (operation.verb.isRelease !== true) abandon(operation)
+    for (const operation of this.operations()) if (operation.verb.isRelease !== true) abandon(operation)
     for (const subscriber of this.subscribers) subscriber.driverClosed(this.closedError)
     const timer = scheduler.at(clock.now() + CLOSE_TIMEOUT_MS, () => this.#shut?.())
     this.#shut = () => {
@@ -409,7 +408,7 @@ export class Router implements LinkHandler, RetryPorts {
     link.down = topology.down ?? []
     link.isSlow = ((topology.trouble ?? 0) & TROUBLE.slow) !== 0
     // An engine in this process gets its requests before the turn ends, and works on them beside the application.
-    link.takesBundles = topology.level >= LOSSLESS_LEVEL && !link.isInProcess
+    link.takesBundles = topology.level >= LEVEL_0_3 && !link.isInProcess
     this.own?.told(link, topology)
     if (!this.#links.open.includes(link)) return
     this.isInformed = true

@@ -11,7 +11,7 @@ import type { Random } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { isSettled, STATUS } from '../../format/command/command.ts'
-import { CORRECTED_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_2 } from '../../format/command/level.ts'
 import { barError, decodeBar } from '../../format/command/migration.ts'
 import { NO_SHARD, OPERATION, REPLY, type Reply } from '../../format/wire/request.ts'
 import { Admission } from './admission.ts'
@@ -79,7 +79,7 @@ export class SendQueue {
     this.bundler = new Bundler({
       clock,
       scheduler,
-      isOn: () => sessions.level >= CORRECTED_LEVEL && !ports.isClosed(),
+      isOn: () => sessions.level >= LEVEL_0_2 && !ports.isClosed(),
       admit: (operation, call) => {
         // These calls were made earlier.
         this.#bundles.send()

@@ -6,7 +6,7 @@
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Millis, WallMillis } from '../../../base/time.ts'
 import { COMMAND, encodeEndSession, sequenceAt } from '../../format/command/command.ts'
-import { CORRECTED_LEVEL, type Level } from '../../format/command/level.ts'
+import { LEVEL_0_2, type Level } from '../../format/command/level.ts'
 import { idempotentVerb } from './body.ts'
 import type { Link } from './link.ts'
 import { Operation } from './operation.ts'
@@ -44,7 +44,7 @@ export class ClientSessions {
   /** Returns the session of the next write to a shard. */
   of(route: ShardRoute): ClientSession {
     if (route.session === undefined || route.session.isRetired || route.session.isFull)
-      route.session = new ClientSession(this.#random, this.level >= CORRECTED_LEVEL ? this.#sequence() + route.lead : 1)
+      route.session = new ClientSession(this.#random, this.level >= LEVEL_0_2 ? this.#sequence() + route.lead : 1)
     return route.session
   }
 

@@ -9,7 +9,7 @@ import { pause } from '../../../call/pause.ts'
 import { standing } from '../../../call/standing.ts'
 import type { CallOptions, Change, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import { batchLost, groupDeleted } from '../../../contract/errors.ts'
-import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   decodeGroupState,
   encodeCommit,
@@ -116,7 +116,7 @@ export class NativeGroupMember implements FeedSource<RecordBatch>, BatchHandler 
   /** Leaves the group, and keeps only the partition of the present batch. If that fails, all stay until the end. */
   readonly #withdraw = (): void => {
     const [lease, kept] = [this.#lease, this.#taken]
-    if (lease === undefined || kept === undefined || this.#parts.router.sessions.level < STRICT_LEVEL) return
+    if (lease === undefined || kept === undefined || this.#parts.router.sessions.level < LEVEL_0_4) return
     this.#isWithdrawn = true
     this.#yields.clear()
     for (const [partition, { reader }] of this.#owned) {

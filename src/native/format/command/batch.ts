@@ -1,7 +1,7 @@
 /** Encodes batches: the commands of one log entry. */
 
 import { ByteReader, ByteWriter, putWord } from '../../../base/binary/bytes.ts'
-import { FIRST_LEVEL, type Level, STRICT_LEVEL } from './level.ts'
+import { FIRST_LEVEL, LEVEL_0_4, type Level } from './level.ts'
 
 /** Microseconds since 1970 (UTC) on the clock of the leader that proposed the batch; 0 when it gave none. */
 export type LeaderMicros = number
@@ -140,7 +140,7 @@ export class BatchReader {
     this.level = whole ? this.reader.u8() : 0
     const low = whole ? this.reader.u32() : 0
     const high = whole ? this.reader.u32() : 0
-    const isDated = high >>> 24 === HAS_DATE && this.level >= STRICT_LEVEL
+    const isDated = high >>> 24 === HAS_DATE && this.level >= LEVEL_0_4
     this.time = capped((isDated ? high % 2 ** 24 : high) * 2 ** 32 + low)
     this.date = isDated ? readDate(entry) : undefined
     const claimed = whole ? this.reader.u32() : 0

@@ -5,7 +5,7 @@ import type { SessionId } from '../../../base/identity.ts'
 import { type KeyInterval, writeInterval } from '../../../base/key/key-interval.ts'
 import type { MapSize } from '../../../contract/model/status.ts'
 import type { LeaderMicros } from './batch.ts'
-import { type Level, LOSSLESS_LEVEL } from './level.ts'
+import { LEVEL_0_3, type Level } from './level.ts'
 
 /**
  * The kinds of commands. Command: `[kind u8, session u53, sequence u53, acknowledged u53, body]`. The body of a kind
@@ -239,7 +239,7 @@ export function encodeScan(writer: ByteWriter, query: ScanQuery): void {
 const WITH_TTL = 0x74
 
 function writeTtlFlag(writer: ByteWriter, level: Level = 0): void {
-  if (level >= LOSSLESS_LEVEL) writer.u8(WITH_TTL)
+  if (level >= LEVEL_0_3) writer.u8(WITH_TTL)
 }
 
 export function readTtlFlag(reader: ByteReader): boolean {

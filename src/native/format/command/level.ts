@@ -11,23 +11,23 @@ export type Level = number
 /** The first level, which every version executes. */
 export const FIRST_LEVEL: Level = 1
 
-/** From this level on, a sender or publisher is told if its queue or topic has no rules yet. */
-export const RULED_LEVEL: Level = 2
+/** The level of version 0.1.0. From it on, a sender or publisher is told if its queue or topic has no rules yet. */
+export const LEVEL_0_1: Level = 2
 
-/** The level that corrects wrong results of version 0.1.0. Entries of lower levels keep the old results. */
-export const CORRECTED_LEVEL: Level = 3
+/** The level of version 0.2.0. Entries of lower levels keep the results of version 0.1.0. */
+export const LEVEL_0_2: Level = 3
 
 /** The level of version 0.3.0. Entries of lower levels keep the results of version 0.2.0. */
-export const LOSSLESS_LEVEL: Level = 4
+export const LEVEL_0_3: Level = 4
 
 /** The level of version 0.4.0. Entries of lower levels keep the results of version 0.3.0. */
-export const STRICT_LEVEL: Level = 5
+export const LEVEL_0_4: Level = 5
 
 /** The level of version 0.5.0. Its members know stand-bys, and make a last backup together. */
-export const STANDBY_LEVEL: Level = 6
+export const LEVEL_0_5: Level = 6
 
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
-export const LEVEL: Level = 6
+export const LEVEL: Level = LEVEL_0_5
 
 /** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
 export function expectLevel(what: string, found: Level, known: Level): void {

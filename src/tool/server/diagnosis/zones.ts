@@ -2,7 +2,7 @@
 
 import { namesOf } from '../../../api/runtime/health.ts'
 import { type ClusterStatus, type CriticalZone, isServing } from '../../../contract/model/status.ts'
-import { LOSSLESS_LEVEL } from '../../../native/format/command/level.ts'
+import { LEVEL_0_3 } from '../../../native/format/command/level.ts'
 
 interface ZoneProblem {
   readonly code: string
@@ -49,7 +49,7 @@ export function describeLoss({ zone, stops }: CriticalZone): string {
 }
 
 function remedyOf({ members, groups, level = 0 }: ClusterStatus): string {
-  if (level < LOSSLESS_LEVEL) return 'Replicas follow the zones only after the upgrade: finish it.'
+  if (level < LEVEL_0_3) return 'Replicas follow the zones only after the upgrade: finish it.'
   const staying = members.filter(({ isLeaving }) => isLeaving !== true)
   const zones = staying.map(({ node, zone }) => zone ?? `of ${node}`)
   const count = new Set(zones).size

@@ -4,7 +4,7 @@ import { assert } from '../../../../base/assert.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
 import type { Random } from '../../../../base/random.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
-import { expectLevel, FIRST_LEVEL, type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import { expectLevel, FIRST_LEVEL, LEVEL_0_3, type Level } from '../../../format/command/level.ts'
 import type { Placed } from '../../../format/sharding/placement.ts'
 import { allRanges, type RangeShard } from '../../../format/sharding/ranges.ts'
 import { createShardMap, firstPlacesOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
@@ -420,7 +420,7 @@ export class Groups {
     this.#level = Math.max(level, this.#level)
     this.reviewLevel()
     if (shardMap === undefined && meta.isLeader) {
-      const zones = this.#handlers.commonLevel() >= LOSSLESS_LEVEL ? this.#handlers.zones() : new Map<string, string>()
+      const zones = this.#handlers.commonLevel() >= LEVEL_0_3 ? this.#handlers.zones() : new Map<string, string>()
       proposeFirstShardMap(meta, createShardMap(this.#settings, this.#founders, zones))
     }
     const isNewer = shardMap !== undefined && shardMap.epoch > (this.#shardMap?.epoch ?? 0)

@@ -10,7 +10,7 @@ import { commandsOfBundle } from '../../../format/command/bundle.ts'
 import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
 import { readLeaseIds } from '../../../format/command/lease.ts'
-import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_3, type Level } from '../../../format/command/level.ts'
 import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { withMoment } from '../../../format/wire/moment.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
@@ -160,7 +160,7 @@ export class ShardReplica {
     const prepared = preparedId(bytes)
     if (prepared !== undefined) this.tasks.intents.preparing(source, prepared)
     if (this.machine.isClosed && bytes[0] !== COMMAND.restore) source.reply(id, REPLY.refused, CLOSED_SHARD)
-    else if (bytes[0] === COMMAND.bundle && this.#ports.level() < LOSSLESS_LEVEL) this.#addApart(source, request)
+    else if (bytes[0] === COMMAND.bundle && this.#ports.level() < LEVEL_0_3) this.#addApart(source, request)
     else if (operation === OPERATION.command || operation === OPERATION.relief) this.add(source, id, bytes)
     else this.#addWithAck(source, request)
   }

@@ -17,7 +17,7 @@ import {
   readHead,
   STATUS,
 } from '../../../format/command/command.ts'
-import { CORRECTED_LEVEL, type Level } from '../../../format/command/level.ts'
+import { LEVEL_0_2, type Level } from '../../../format/command/level.ts'
 import type { Bar } from '../../../format/command/migration.ts'
 import { encodeRetry, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import {
@@ -574,7 +574,7 @@ export class Deliveries {
     const { name, queue, isClosed, isolates } = consumer
     const queues = this.#ports.queues()
     const losses = queues.lossesOf(queue, message)
-    const isSpared = isolates && losses < SUSPECT_LOSSES && this.#ports.level() >= CORRECTED_LEVEL
+    const isSpared = isolates && losses < SUSPECT_LOSSES && this.#ports.level() >= LEVEL_0_2
     const kind = isSpared ? QUEUE_COMMAND.postpone : QUEUE_COMMAND.retry
     const error = lossRecord(name, isClosed, losses)
     const delay = queues.backoffOf(queue, message)

@@ -20,7 +20,7 @@ import {
   type Tally,
   writeTaking,
 } from '../../../format/command/interval.ts'
-import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { marksCommand } from '../../../format/command/map-mark.ts'
 import { markingCommand } from '../../../format/command/migration.ts'
 import { REPLY } from '../../../format/wire/request.ts'
@@ -281,7 +281,7 @@ export class Division {
       sealed: view.intervals.sealed?.revision ?? newest,
       newest,
       interval: this.#handover,
-      source: this.#ports.level() < STRICT_LEVEL ? undefined : { time, lead: calendar.lead },
+      source: this.#ports.level() < LEVEL_0_4 ? undefined : { time, lead: calendar.lead },
     })
     this.#load(INTERVAL_COMMAND.take, writer.take(0), () => {
       this.#orders.report(tally)

@@ -6,7 +6,7 @@
 import type { Clock, Millis, TimePorts, Timer, WallMillis } from '../../../../base/time.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
 import { capped, DOUBT, FIRST_DATE, type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
-import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import type { Machine } from '../../machine/machine.ts'
 import { GROSS_MICROS } from '../../machine/table/calendar.ts'
 import type { ReplyTarget } from '../stream/source.ts'
@@ -106,7 +106,7 @@ export class LeaderTime {
     if (!this.#isSynchronized) return NEVER
     const now = this.#read()
     if (this.#sleptMs > this.#issuedSleptMs || this.#correction(now) !== undefined) return 0
-    if (this.#side === 0 || this.#ports.level() < STRICT_LEVEL) return NEVER
+    if (this.#side === 0 || this.#ports.level() < LEVEL_0_4) return NEVER
     return Math.ceil(this.#carried(this.#apartSince + TRUST_MS)) * 1000
   }
 
@@ -155,7 +155,7 @@ export class LeaderTime {
     if (machine.calendar.doubt !== DOUBT.none) return carried
     const confirmed = majority.earliestAfter(machine.time / 1000 - lead, now)
     // Earlier versions do not tell their wall clocks, and a new shard has nothing to lose.
-    const trustsOwn = mayTrustOwn || machine.time === 0 || this.#ports.level() < STRICT_LEVEL
+    const trustsOwn = mayTrustOwn || machine.time === 0 || this.#ports.level() < LEVEL_0_4
     const date = trustsOwn && !Number.isFinite(confirmed) ? this.#clock.wallTime() : confirmed
     // A lead may also come from clocks that were behind, and are right now. The nearer of both explanations counts.
     return Math.max(carried, date > carried - lead / 2 ? date : date + lead)
@@ -165,7 +165,7 @@ export class LeaderTime {
     const { majority } = this.#ports
     const carried = this.#carried(now)
     const date = carried - this.#lead
-    const isStrict = this.#ports.level() >= STRICT_LEVEL
+    const isStrict = this.#ports.level() >= LEVEL_0_4
     const earliest = majority.earliest(now)
     const isAlone = !isStrict && !Number.isFinite(earliest)
     const nearest = isAlone ? this.#clock.wallTime() : Math.min(Math.max(date, earliest), majority.latest(now))
@@ -177,7 +177,7 @@ export class LeaderTime {
   }
 
   #correction(now: Millis): LeaderMicros | undefined {
-    if (this.#ports.level() < STRICT_LEVEL) return undefined
+    if (this.#ports.level() < LEVEL_0_4) return undefined
     const { majority, machine } = this.#ports
     const { doubt } = machine.calendar
     const date = this.#carried(now) - this.#lead

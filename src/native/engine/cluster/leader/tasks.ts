@@ -3,7 +3,7 @@
 import { ByteReader, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
-import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { readConsumeRequest, readConsumersRequest, readExtendRequest } from '../../../format/wire/delivery.ts'
 import { encodeHandoverNote, type HandoverNote } from '../../../format/wire/handover-note.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
@@ -152,7 +152,7 @@ export class LeaderTasks {
 
   /** Ends the work of a leader for the rest of its term, and tells the other replicas who still has messages. */
   resign(): void {
-    const note = this.#ports.level() >= STRICT_LEVEL ? this.deliveries.handoverNote() : undefined
+    const note = this.#ports.level() >= LEVEL_0_4 ? this.deliveries.handoverNote() : undefined
     const { absent } = this.#ties
     this.stepDown()
     if (note !== undefined)

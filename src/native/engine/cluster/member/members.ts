@@ -6,7 +6,7 @@
 import { TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { LeaderChange, MemberProgress, PlanRequest } from '../../../../contract/model/member.ts'
-import { CORRECTED_LEVEL, LOSSLESS_LEVEL, STANDBY_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../../format/command/level.ts'
 import type { Placed } from '../../../format/sharding/placement.ts'
 import { ownerOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import type { Zones } from '../../../format/sharding/zones.ts'
@@ -126,7 +126,7 @@ export class Members {
   review(): boolean {
     const { groups } = this.#ports
     const { shardMap, meta, level } = groups
-    if (shardMap === undefined || meta === undefined || level < CORRECTED_LEVEL) return false
+    if (shardMap === undefined || meta === undefined || level < LEVEL_0_2) return false
     const { memberList: list } = groups
     for (const member of list.members) this.#joined(member)
     if (list.copies < this.#ports.copies) this.#askForCopies(meta)
@@ -152,7 +152,7 @@ export class Members {
   /** Stores the zones, addresses and starts of the members, if this node leads. Returns whether any of them is new. */
   #listFacts(meta: Group): boolean {
     const { groups, introductions, transport, isAlive } = this.#ports
-    if (!meta.isLeader || groups.level < LOSSLESS_LEVEL) return false
+    if (!meta.isLeader || groups.level < LEVEL_0_3) return false
     const { zones, addresses } = introductions
     const next = withMembers(groups.memberList, ({ node, address, stoppedIn }) => ({
       zone: zones.get(node),
@@ -197,7 +197,7 @@ export class Members {
       this.#checkMember(request.without)
       return activate(this.#ports, request.without as NodeId | undefined)
     }
-    if (groups.level < CORRECTED_LEVEL) {
+    if (groups.level < LEVEL_0_2) {
       // A lost node can never be upgraded.
       const lost = request.type === 'replace' && !isAlive(request.node as NodeId) ? (request.node as NodeId) : undefined
       return awaitLevel(this.#ports, lost)
@@ -218,7 +218,7 @@ export class Members {
 
   #tellPlan(request: PlanRequest, { meta, shardMap }: Leading): MemberProgress {
     const { adding = [], removing = [], zones = {} } = request
-    if (Object.keys(zones).length > 0 && this.#ports.groups.level < LOSSLESS_LEVEL)
+    if (Object.keys(zones).length > 0 && this.#ports.groups.level < LEVEL_0_3)
       throw new TroupeError('UNSUPPORTED', 'zones need a cluster of level 4: finish the upgrade to version 0.3.0 first')
     const state = this.#stateOf(meta, shardMap)
     const present = staying(state.list)
@@ -249,7 +249,7 @@ export class Members {
       meta.submit({ type: 'transfer', to: heir })
       return { isDone: false, replicas: shardMap.groups.length }
     }
-    const isChoice = 'shard' in change && this.#ports.groups.level >= STRICT_LEVEL
+    const isChoice = 'shard' in change && this.#ports.groups.level >= LEVEL_0_4
     const next = isChoice ? withChoice(shardMap, moved, change.shard) : moved
     if (next !== undefined) proposeShardMap(meta, next)
     const isNextHub = heir === self && shardMap.groups.some(({ leader }) => leader === self)
@@ -291,7 +291,7 @@ export class Members {
     const next =
       withMembers(state.list, (member) => ({ stoppedIn: stopOf(member.node) ?? member.stoppedIn })) ??
       withRoles(state, { ...this.#attendance, need })
-    if (next !== undefined && this.#ports.groups.level >= STRICT_LEVEL) proposeMembers(meta, next)
+    if (next !== undefined && this.#ports.groups.level >= LEVEL_0_4) proposeMembers(meta, next)
     return { isDone: next === undefined, replicas: 0 }
   }
 
@@ -352,7 +352,7 @@ export class Members {
     const isPlanned = this.#planned?.list === list && this.#planned.shardMap === shardMap
     const state = this.#stateOf(meta, shardMap)
     const attendance = this.#attendance
-    const hasRoles = groups.level >= STRICT_LEVEL
+    const hasRoles = groups.level >= LEVEL_0_4
     const recast = hasRoles ? (withRoles(state, attendance) ?? withoutGone(state, attendance)) : undefined
     if (recast !== undefined) {
       proposeMembers(meta, recast)
@@ -362,7 +362,7 @@ export class Members {
     const entry = entryOf(list, hasRoles ? attendance : {})
     // An earlier version would store the list without its zones.
     const candidates = Array.from(this.#candidates.values(), (candidate) =>
-      groups.level >= LOSSLESS_LEVEL ? { ...candidate, ...entry } : { ...candidate, ...entry, zone: undefined },
+      groups.level >= LEVEL_0_3 ? { ...candidate, ...entry } : { ...candidate, ...entry, zone: undefined },
     )
     const members = nextList(state, candidates) ?? listWithoutEmptied(state, candidates, isAlive)
     const { isPaused } = groups.pace.rules
@@ -379,7 +379,7 @@ export class Members {
     return {
       choosesRoles,
       takeOverAfterMs,
-      hasStandbys: choosesRoles === true && groups.level >= STANDBY_LEVEL,
+      hasStandbys: choosesRoles === true && groups.level >= LEVEL_0_5,
       hasCopy: (node) => readiness.hasCopy(node === self ? undefined : node),
       isUpgrading: introductions.isMixed,
       isAble: (node) => isAlive(node) && !readiness.standsAside(node === self ? undefined : node),

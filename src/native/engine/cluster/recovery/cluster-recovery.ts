@@ -9,7 +9,7 @@ import type { Millis, TimePorts } from '../../../../base/time.ts'
 import { pause } from '../../../../call/pause.ts'
 import type { Nodes } from '../../../../contract/contract.ts'
 import type { Ticket } from '../../../format/command/intent.ts'
-import { LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_3 } from '../../../format/command/level.ts'
 import { allRanges } from '../../../format/sharding/ranges.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import { LOST_DIRECTORY } from '../../wire/member.ts'
@@ -323,7 +323,7 @@ function describeCopying({ newest }: Situation): string {
 
 /** Throws unless the operator has named exactly the members that no node reaches. */
 function checkLoss({ surveys, lost, newest }: Situation, named: readonly string[]): void {
-  if (newest.level < LOSSLESS_LEVEL) throw tooOld()
+  if (newest.level < LEVEL_0_3) throw tooOld()
   // The nodes that an interrupted recovery has given up may have left since, and new ones may have their names.
   const without = named.filter((node) => lost.includes(node) || !surveys.some(({ givenUp }) => givenUp.includes(node)))
   const alive = without.find((name) => surveys.some(({ node, peers }) => [node, ...peers].some((one) => one === name)))

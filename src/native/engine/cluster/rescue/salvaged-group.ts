@@ -5,7 +5,7 @@ import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import { BatchWriter, readNamed } from '../../../format/command/batch.ts'
 import { anonymousCommand, COMMAND, encodeDelete } from '../../../format/command/command.ts'
-import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { encodeMessageId, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Place } from '../../host/log/damage.ts'
 import type { LogDevice } from '../../host/log-device.ts'
@@ -87,7 +87,7 @@ export class SalvagedGroup {
     const position = { index: this.#index + 1, term: Math.max(former.term, log.recovered.get(group)?.term ?? 0) + 1 }
     const name = snapshotName(group, position.index)
     const header = { position, chain: 0, configuration: encodeConfiguration(configuration) }
-    const draft = { group, header, partial: name + PARTIAL, hasParity: level >= STRICT_LEVEL }
+    const draft = { group, header, partial: name + PARTIAL, hasParity: level >= LEVEL_0_4 }
     const file = new FileWriter(disk, draft, () => disk.rename(draft.partial, name))
     const list = new ByteWriter()
     let [at, blockBytes] = [0, 0]

@@ -6,7 +6,7 @@
 import type { TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
-import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_3, type Level } from '../../../format/command/level.ts'
 import { lacksRoom } from '../../host/disk-error.ts'
 import type { Holding, LogDevice, SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
@@ -155,7 +155,7 @@ export class Snapshotter {
   /** Whether snapshots may refer to cold blocks. Until the level has risen, a peer or the next start may run 0.2.0. */
   get #hasImages(): boolean {
     const { snapshots, level } = this.#ports
-    return snapshots.blocks !== undefined && level !== undefined && level() >= LOSSLESS_LEVEL
+    return snapshots.blocks !== undefined && level !== undefined && level() >= LEVEL_0_3
   }
 
   /** Estimates the size of a group's next snapshot. */

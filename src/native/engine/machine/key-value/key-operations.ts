@@ -17,7 +17,7 @@ import {
   readTake,
   ttlAt,
 } from '../../../format/command/key.ts'
-import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import type { DamagePolicy } from './salvage.ts'
 
 /** The key of a command as it is before the command, and the means to change it. An expired key is absent. */
@@ -91,13 +91,13 @@ function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess
     extra.raw(stored)
     outcome.extra = extra.take(0)
     key.write(expiresAt, stored)
-  } else if (level >= STRICT_LEVEL) key.skip()
+  } else if (level >= LEVEL_0_4) key.skip()
 }
 
 function throttle({ value, time, level, outcome }: KeyOperation, key: KeyAccess): void {
   const { intervalMicros, burst, cost } = checked(readDemand(operandsOf(value)), time)
   const stored = readLimit(key)
-  const fullAt = level >= STRICT_LEVEL ? fullAtOf(stored) : countOf(key) || 0
+  const fullAt = level >= LEVEL_0_4 ? fullAtOf(stored) : countOf(key) || 0
   const debt = Math.min(Math.max(0, fullAt - time) + cost * intervalMicros, Number.MAX_SAFE_INTEGER)
   if (debt <= burst * intervalMicros) key.write(time + debt, counterBytes(time + debt))
   outcome.revision = debt

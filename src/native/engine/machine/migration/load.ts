@@ -7,7 +7,7 @@ import { readStoredLoss } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, isCommitted, STATUS } from '../../../format/command/command.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { HIGHEST_FLOOR, LOAD_PART, readSubject } from '../../../format/command/migration.ts'
 import { readBody, readWholeMessage } from '../../../format/command/moved-message.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
@@ -93,7 +93,7 @@ function admission({ intervals }: MigratedTables, reader: ByteReader, end: numbe
   const isRanged = intervals.version > 0
   let status: number = STATUS.ok
   forEachPart(reader, end, (kind, partEnd) => {
-    const isOrdinary = ORDINARY.has(kind) || (kind === TOPIC_COMMAND.groupKeep && level >= STRICT_LEVEL)
+    const isOrdinary = ORDINARY.has(kind) || (kind === TOPIC_COMMAND.groupKeep && level >= LEVEL_0_4)
     const isKnown = isRanged ? IN_RANGE_SHARDS.has(kind) : isOrdinary || LOADERS.has(kind)
     if (!isKnown) throw malformed(`a load for this shard cannot have a part of kind ${kind}`)
     if (isRanged && status === STATUS.ok && isKeyed(kind)) status = intervals.admission(kind, reader, partEnd)

@@ -3,13 +3,7 @@
  * version did that wrote it, or its replicas would differ. See docs/decisions/0017-log-entries-have-a-level.md.
  */
 
-import {
-  CORRECTED_LEVEL,
-  type Level,
-  LOSSLESS_LEVEL,
-  STANDBY_LEVEL,
-  STRICT_LEVEL,
-} from '../../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, type Level } from '../../../format/command/level.ts'
 
 export interface QueueBehaviour {
   /** Whether commands may have the flags and rules that version 0.1.0 does not know. */
@@ -72,8 +66,8 @@ const VERSION_0_4: QueueBehaviour = { ...VERSION_0_3, keepsWindows: true }
 const PRESENT: QueueBehaviour = { ...VERSION_0_4, limitsKeys: true }
 
 export function behaviourAt(level: Level): QueueBehaviour {
-  if (level >= STANDBY_LEVEL) return PRESENT
-  if (level >= STRICT_LEVEL) return VERSION_0_4
-  if (level >= LOSSLESS_LEVEL) return VERSION_0_3
-  return level >= CORRECTED_LEVEL ? VERSION_0_2 : VERSION_0_1
+  if (level >= LEVEL_0_5) return PRESENT
+  if (level >= LEVEL_0_4) return VERSION_0_4
+  if (level >= LEVEL_0_3) return VERSION_0_3
+  return level >= LEVEL_0_2 ? VERSION_0_2 : VERSION_0_1
 }

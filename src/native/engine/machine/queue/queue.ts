@@ -9,7 +9,7 @@ import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { encodeChildLost } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, STATUS } from '../../../format/command/command.ts'
 import { headerIn } from '../../../format/command/flow-parent.ts'
-import { FIRST_LEVEL, type Level, RULED_LEVEL } from '../../../format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_1, type Level } from '../../../format/command/level.ts'
 import { encodeArrive, QUEUE_COMMAND, QUEUE_QUERY, RESULT_MAP, resultKey } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { type Correction, dateOf } from '../table/calendar.ts'
@@ -479,7 +479,7 @@ export class QueueTable implements Table, QueueView {
       return
     }
     const state = known ?? new QueueState(name, this.#context)
-    if (known === undefined) state.hasRules = level < RULED_LEVEL
+    if (known === undefined) state.hasRules = level < LEVEL_0_1
     const execution = this.#execution
     execution.mode = mode
     execution.time = time
@@ -492,7 +492,7 @@ export class QueueTable implements Table, QueueView {
     const isCleanup = known === undefined && behaviourAt(level).softensLimits && CLEANUPS.has(kind)
     execution.hasRoom = known !== undefined || isPromised || isCleanup || this.#hasRoom
     if (!executeCommand(kind, state, reader, execution) || isCleanup) return
-    if (kind === QUEUE_COMMAND.configure && level < RULED_LEVEL) outcome.revision = 0
+    if (kind === QUEUE_COMMAND.configure && level < LEVEL_0_1) outcome.revision = 0
     if (known === undefined) this.#queues.add(state)
     this.#settle(state, time)
     if (outcome.status === STATUS.ok && !state.hasRules && SENDS.has(kind)) outcome.status = STATUS.unruled

@@ -12,7 +12,7 @@ import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { differing } from '../../../format/command/command.ts'
 import { headerIn, parentsIn } from '../../../format/command/flow-parent.ts'
-import { type Level, STANDBY_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_4, LEVEL_0_5, type Level } from '../../../format/command/level.ts'
 import { ANNOUNCED_RESULT_BYTES, DEATHS, QUEUE_SETTINGS } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { CalendarState, Correction } from '../table/calendar.ts'
@@ -200,7 +200,7 @@ export class QueueState implements QueueFacts {
   keepResult(id: number, until: LeaderMicros, value: Uint8Array, time: LeaderMicros): void {
     const dropped = this.results.add(id, until, value)
     if (dropped > 0) this.#context.limits.reached?.('results', this.name, dropped)
-    const travels = this.#context.level >= STANDBY_LEVEL && value.length <= ANNOUNCED_RESULT_BYTES
+    const travels = this.#context.level >= LEVEL_0_5 && value.length <= ANNOUNCED_RESULT_BYTES
     this.#context.announce(this.name, id, travels ? value : NO_BYTES, time)
   }
 
@@ -533,7 +533,7 @@ export class QueueState implements QueueFacts {
 
   #flagsOf({ due, isDated }: Pick<NewMessage, 'due' | 'isDated'>, time: LeaderMicros): number {
     if (due <= time) return 0
-    return isDated === true && this.#context.level >= STRICT_LEVEL ? FLAG.delayed | FLAG.dated : FLAG.delayed
+    return isDated === true && this.#context.level >= LEVEL_0_4 ? FLAG.delayed | FLAG.dated : FLAG.delayed
   }
 
   #keepDead(slot: number): void {

@@ -6,7 +6,7 @@
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { GRACE_MICROS, PUNCTUAL_MICROS } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { CORRECTED_LEVEL, type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 
 export interface ScheduleBehaviour {
   /** How late a time may fire before it counts as missed. */
@@ -43,6 +43,6 @@ const VERSION_0_2: ScheduleBehaviour = {
 const PRESENT: ScheduleBehaviour = { ...VERSION_0_2, catchesUp: true }
 
 export function behaviourAt(level: Level): ScheduleBehaviour {
-  if (level >= STRICT_LEVEL) return PRESENT
-  return level >= CORRECTED_LEVEL ? VERSION_0_2 : VERSION_0_1
+  if (level >= LEVEL_0_4) return PRESENT
+  return level >= LEVEL_0_2 ? VERSION_0_2 : VERSION_0_1
 }

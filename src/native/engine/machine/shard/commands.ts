@@ -9,13 +9,13 @@ import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { hasLifetime, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
 import {
-  CORRECTED_LEVEL,
   FIRST_LEVEL,
+  LEVEL_0_1,
+  LEVEL_0_2,
+  LEVEL_0_3,
+  LEVEL_0_4,
+  LEVEL_0_5,
   type Level,
-  LOSSLESS_LEVEL,
-  RULED_LEVEL,
-  STANDBY_LEVEL,
-  STRICT_LEVEL,
 } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
 import { MIGRATION_COMMAND } from '../../../format/command/migration.ts'
@@ -71,45 +71,45 @@ const COMMANDS: readonly Row[] = [
   [COMMAND.transaction, FIRST_LEVEL, transact],
   [COMMAND.refuse, FIRST_LEVEL, ({ outcome }) => setOutcome(outcome, STATUS.fenced)],
   [COMMAND.relay, FIRST_LEVEL, runRelayed],
-  [COMMAND.endSession, CORRECTED_LEVEL, endSession],
-  [COMMAND.carry, CORRECTED_LEVEL, runCarried],
-  [COMMAND.restore, CORRECTED_LEVEL, restorePart],
-  [COMMAND.bundle, LOSSLESS_LEVEL, notAlone],
-  [COMMAND.skip, STRICT_LEVEL, (task, _, { restore }) => restore.skip(task)],
+  [COMMAND.endSession, LEVEL_0_2, endSession],
+  [COMMAND.carry, LEVEL_0_2, runCarried],
+  [COMMAND.restore, LEVEL_0_2, restorePart],
+  [COMMAND.bundle, LEVEL_0_3, notAlone],
+  [COMMAND.skip, LEVEL_0_4, (task, _, { restore }) => restore.skip(task)],
 
   [COMMAND.set, FIRST_LEVEL, set],
   [COMMAND.delete, FIRST_LEVEL, deleteKey],
-  [COMMAND.splice, CORRECTED_LEVEL, splice],
-  [COMMAND.clear, CORRECTED_LEVEL, (task, { keyValue }) => keyValue.clear(task)],
-  [COMMAND.expect, CORRECTED_LEVEL, notAlone],
-  [COMMAND.expectRange, STRICT_LEVEL, notAlone],
-  [KINDS.filter(hasLifetime), LOSSLESS_LEVEL, (task, { keyValue }) => keyValue.operate(task)],
-  [KEY_COMMAND.evict, LOSSLESS_LEVEL, (task, { keyValue }) => keyValue.dropKeys(task)],
-  [[MARK_COMMAND.mark, MARK_COMMAND.convey], LOSSLESS_LEVEL, inTable],
-  [MARK_COMMAND.conveySince, STRICT_LEVEL, inTable],
-  [MARK_COMMAND.expectStep, STRICT_LEVEL, notAlone],
+  [COMMAND.splice, LEVEL_0_2, splice],
+  [COMMAND.clear, LEVEL_0_2, (task, { keyValue }) => keyValue.clear(task)],
+  [COMMAND.expect, LEVEL_0_2, notAlone],
+  [COMMAND.expectRange, LEVEL_0_4, notAlone],
+  [KINDS.filter(hasLifetime), LEVEL_0_3, (task, { keyValue }) => keyValue.operate(task)],
+  [KEY_COMMAND.evict, LEVEL_0_3, (task, { keyValue }) => keyValue.dropKeys(task)],
+  [[MARK_COMMAND.mark, MARK_COMMAND.convey], LEVEL_0_3, inTable],
+  [MARK_COMMAND.conveySince, LEVEL_0_4, inTable],
+  [MARK_COMMAND.expectStep, LEVEL_0_4, notAlone],
 
-  [[QUEUE_COMMAND.queueDelete, QUEUE_COMMAND.confirm], RULED_LEVEL, inTable],
-  [[QUEUE_COMMAND.startFlow, QUEUE_COMMAND.childLost], CORRECTED_LEVEL, inTable],
-  [[QUEUE_COMMAND.postpone, QUEUE_COMMAND.discard, QUEUE_COMMAND.forget], CORRECTED_LEVEL, inTable],
-  [[QUEUE_COMMAND.sendAll, QUEUE_COMMAND.acknowledgeAll], CORRECTED_LEVEL, inTable],
-  [[QUEUE_COMMAND.purgeKey, QUEUE_COMMAND.hold], STANDBY_LEVEL, inTable],
+  [[QUEUE_COMMAND.queueDelete, QUEUE_COMMAND.confirm], LEVEL_0_1, inTable],
+  [[QUEUE_COMMAND.startFlow, QUEUE_COMMAND.childLost], LEVEL_0_2, inTable],
+  [[QUEUE_COMMAND.postpone, QUEUE_COMMAND.discard, QUEUE_COMMAND.forget], LEVEL_0_2, inTable],
+  [[QUEUE_COMMAND.sendAll, QUEUE_COMMAND.acknowledgeAll], LEVEL_0_2, inTable],
+  [[QUEUE_COMMAND.purgeKey, QUEUE_COMMAND.hold], LEVEL_0_5, inTable],
 
-  [[TOPIC_COMMAND.topicDelete, TOPIC_COMMAND.topicConfirm], RULED_LEVEL, inTable],
-  [[TOPIC_COMMAND.groupKeep, TOPIC_COMMAND.groupDelete], CORRECTED_LEVEL, inTable],
-  [TOPIC_COMMAND.withdraw, STRICT_LEVEL, inTable],
+  [[TOPIC_COMMAND.topicDelete, TOPIC_COMMAND.topicConfirm], LEVEL_0_1, inTable],
+  [[TOPIC_COMMAND.groupKeep, TOPIC_COMMAND.groupDelete], LEVEL_0_2, inTable],
+  [TOPIC_COMMAND.withdraw, LEVEL_0_4, inTable],
 
-  [LEASE_COMMAND.leaseRemaining, CORRECTED_LEVEL, inTable],
-  [Object.values(BINDING_COMMAND), LOSSLESS_LEVEL, inTable],
-  [LEASE_COMMAND.tie, STRICT_LEVEL, inTable],
+  [LEASE_COMMAND.leaseRemaining, LEVEL_0_2, inTable],
+  [Object.values(BINDING_COMMAND), LEVEL_0_3, inTable],
+  [LEASE_COMMAND.tie, LEVEL_0_4, inTable],
 
-  [SCHEDULE_COMMAND.schedulePut, CORRECTED_LEVEL, inTable],
+  [SCHEDULE_COMMAND.schedulePut, LEVEL_0_2, inTable],
 
-  [Object.values(INTENT_COMMAND), LOSSLESS_LEVEL, inTable],
+  [Object.values(INTENT_COMMAND), LEVEL_0_3, inTable],
 
-  [Object.values(INTERVAL_COMMAND), CORRECTED_LEVEL, inTable],
-  [INTERVAL_COMMAND.seal, CORRECTED_LEVEL, seal],
-  [INTERVAL_COMMAND.take, CORRECTED_LEVEL, take],
+  [Object.values(INTERVAL_COMMAND), LEVEL_0_2, inTable],
+  [INTERVAL_COMMAND.seal, LEVEL_0_2, seal],
+  [INTERVAL_COMMAND.take, LEVEL_0_2, take],
   // Released versions execute this command at every level.
   [
     INTERVAL_COMMAND.sessions,
@@ -117,9 +117,9 @@ const COMMANDS: readonly Row[] = [
     (task, { intervals }, shard) => intervals.adopt(task, shard.sessions().dated),
   ],
 
-  [MIGRATION_COMMAND.mark, LOSSLESS_LEVEL, (task, { migration }) => migration.run(task)],
-  [MIGRATION_COMMAND.load, LOSSLESS_LEVEL, (task, tables, { run }) => runLoad(tables, task, run)],
-  [MIGRATION_COMMAND.pause, STRICT_LEVEL, (task, tables, { run }) => runPause(tables, task, run)],
+  [MIGRATION_COMMAND.mark, LEVEL_0_3, (task, { migration }) => migration.run(task)],
+  [MIGRATION_COMMAND.load, LEVEL_0_3, (task, tables, { run }) => runLoad(tables, task, run)],
+  [MIGRATION_COMMAND.pause, LEVEL_0_4, (task, tables, { run }) => runPause(tables, task, run)],
 ]
 
 const ROW_OF_KIND: readonly (Row | undefined)[] = KINDS.map((kind) =>

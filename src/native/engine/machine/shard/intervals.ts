@@ -32,7 +32,7 @@ import {
   writeHandover,
 } from '../../../format/command/interval.ts'
 import { isKeyed, KEY_COMMAND, readUsageQuery } from '../../../format/command/key.ts'
-import { STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
 import { readHeldRanges } from '../../../format/command/range.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
@@ -142,7 +142,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     const reached = this.#takesNext(task) ? this.#take(task) : undefined
     if (task.outcome.status === STATUS.ok) expectEnd(task.reader, task.end)
     // Below level 5, the revision stands for the time of the old shard.
-    const fallback = task.level < STRICT_LEVEL || task.outcome.status === STATUS.ok ? this.keyValue.revision : 0
+    const fallback = task.level < LEVEL_0_4 || task.outcome.status === STATUS.ok ? this.keyValue.revision : 0
     return this.keyValue.expires ? (reached ?? fallback) : 0
   }
 

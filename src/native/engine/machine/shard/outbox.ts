@@ -7,13 +7,7 @@ import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { ANONYMOUS, COMMAND, encodeHead, expectEnd, STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
-import {
-  CORRECTED_LEVEL,
-  FIRST_LEVEL,
-  type Level,
-  LOSSLESS_LEVEL,
-  STRICT_LEVEL,
-} from '../../../format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Part } from '../../../format/command/transaction.ts'
 import type { Lane, OutboxView } from '../table/leader-view.ts'
@@ -197,7 +191,7 @@ export class OutboxTable implements Table, OutboxView {
     expectEnd(reader, end)
     const sent = this.#lanes.get(keyOf(lane))
     setOutcome(outcome, this.#drop(sent, sequence) ? STATUS.ok : STATUS.absent, sequence)
-    if (sent?.pending.length === 0 && task.level >= CORRECTED_LEVEL) this.#forget(sent)
+    if (sent?.pending.length === 0 && task.level >= LEVEL_0_2) this.#forget(sent)
   }
 
   check({ kind, reader, end, outcome, level }: Task): void {
@@ -210,12 +204,12 @@ export class OutboxTable implements Table, OutboxView {
     if (tableOf(inner) === TABLE.machine) return
     const name = laneNameOf(inner, new ByteReader(reader.bytes, reader.at, end))
     const lane = this.#lanes.get(keyOf({ shard, name }))
-    if (name === '' && level >= CORRECTED_LEVEL) {
+    if (name === '' && level >= LEVEL_0_2) {
       outcome.status = this.#hasRoom(lane, 1) ? STATUS.ok : STATUS.full
       return
     }
     const isFull = this.#count >= this.#limits.pending || this.#bytes >= this.#limits.pendingBytes
-    const lanes = level >= CORRECTED_LEVEL ? this.#waiting : this.#lanes
+    const lanes = level >= LEVEL_0_2 ? this.#waiting : this.#lanes
     const hasRoom = lane === undefined ? lanes.size < this.#limits.lanes : this.#hasRoom(lane, LANE_SHARE)
     outcome.status = isFull || !hasRoom ? STATUS.full : STATUS.ok
   }
@@ -241,15 +235,15 @@ export class OutboxTable implements Table, OutboxView {
    */
   #emit(shard: number, command: Uint8Array, level: Level): number {
     // Log entries below level 3 kept empty lanes because each counted its own sequences. Now all lanes share one count.
-    if (level >= CORRECTED_LEVEL && this.#emitted === 0) {
+    if (level >= LEVEL_0_2 && this.#emitted === 0) {
       for (const each of this.#lanes.values()) if (each.pending.length === 0) this.#forget(each)
     }
     const lane = this.#laneOf({
       shard,
       name: laneNameOf(required(command[0], 'the kind of a command'), new ByteReader(command, 1)),
     })
-    const isShared = level >= CORRECTED_LEVEL
-    const above = level >= LOSSLESS_LEVEL ? Math.min(this.time, LATEST_SHARED) : 0
+    const isShared = level >= LEVEL_0_2
+    const above = level >= LEVEL_0_3 ? Math.min(this.time, LATEST_SHARED) : 0
     const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED, above) + 1 : lane.next++
     const writer = command.length < SHORT_BYTES ? this.#scratch : new ByteWriter(16 + command.length)
     writer.u53(sequence)
@@ -506,7 +500,7 @@ export class Inbox {
     // The limit of lanes does not apply to the lane without a name, whose commands empty queues.
     if (!isKnown && lane.name !== '' && (lanes?.size ?? 0) >= this.#limit) return false
     // After `troupe recover`, one of the two shards may lack the previous command for good.
-    const settled = level >= STRICT_LEVEL ? (this.#senders.get(lane.shard)?.settled ?? 0) : 0
+    const settled = level >= LEVEL_0_4 ? (this.#senders.get(lane.shard)?.settled ?? 0) : 0
     return sequence > last && (previous <= settled || (isKnown ? previous === last : previous <= last))
   }
 

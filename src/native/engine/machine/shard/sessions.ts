@@ -9,7 +9,7 @@ import {
   STATUS,
   unconditionalHead,
 } from '../../../format/command/command.ts'
-import { CORRECTED_LEVEL, type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { takePredecessor, type WillTake } from '../../../format/command/predecessor.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import type { Task } from '../table/table.ts'
@@ -89,7 +89,7 @@ export class ShardSessions {
     const predecessor = { sequence: 0, needsRoom: false }
     const isInTurn =
       !takePredecessor(head, predecessor) ||
-      (level >= STRICT_LEVEL &&
+      (level >= LEVEL_0_4 &&
         (willTake(head.session, predecessor.sequence) || this.dated.hasTaken(head.session, predecessor)))
     return isInTurn && this.dated.willAdmit(head, time)
   }
@@ -180,5 +180,5 @@ export class ShardSessions {
  * level 3 handles such a session like an expired one, as version 0.1.0 does.
  */
 function isDated(sequence: number, level: Level): boolean {
-  return sequence >= FIRST_DATED && level >= CORRECTED_LEVEL
+  return sequence >= FIRST_DATED && level >= LEVEL_0_2
 }

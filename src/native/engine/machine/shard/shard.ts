@@ -15,14 +15,7 @@ import {
   readHead,
   STATUS,
 } from '../../../format/command/command.ts'
-import {
-  CORRECTED_LEVEL,
-  expectLevel,
-  FIRST_LEVEL,
-  LEVEL,
-  type Level,
-  STRICT_LEVEL,
-} from '../../../format/command/level.ts'
+import { expectLevel, FIRST_LEVEL, LEVEL, LEVEL_0_2, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { type Predecessor, takePredecessor, type WillTake } from '../../../format/command/predecessor.ts'
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { type AdoptBlock, type ColdStore, isDamagedBlock } from '../../records/cold-store.ts'
@@ -271,7 +264,7 @@ export class Shard implements Machine {
   }
 
   foresee(entry: Uint8Array): readonly number[] | undefined {
-    if (this.#mayHinder || this.#keyValue.guard !== undefined || this.#level < STRICT_LEVEL) return undefined
+    if (this.#mayHinder || this.#keyValue.guard !== undefined || this.#level < LEVEL_0_4) return undefined
     const { revision, time, dueAt } = this
     return foreseeSets(entry, { sessions: this.#sessions.dated, level: this.#level, revision, time, dueAt })
   }
@@ -432,7 +425,7 @@ export class Shard implements Machine {
    * the old rules would misread the state.
    */
   #levelOf({ level }: BatchReader): Level {
-    if (level >= CORRECTED_LEVEL) this.#level = Math.max(this.#level, level)
+    if (level >= LEVEL_0_2) this.#level = Math.max(this.#level, level)
     return Math.max(this.#level, level)
   }
 
@@ -441,7 +434,7 @@ export class Shard implements Machine {
     this.#outcome.extra = undefined
     try {
       readHead(batch.reader, head)
-      if (this.#task.level >= STRICT_LEVEL && this.#isEarly(head)) this.#fail(STATUS.early)
+      if (this.#task.level >= LEVEL_0_4 && this.#isEarly(head)) this.#fail(STATUS.early)
       else if (head.kind === COMMAND.bundle && hasCommand(this.#task.level, COMMAND.bundle))
         this.#executeBundle(head, batch)
       else this.#executeOne(head, batch)
@@ -502,7 +495,7 @@ export class Shard implements Machine {
    * because later writes rely on them. The migration waits for them, too.
    */
   get #isFrozen(): boolean {
-    return this.#tables.migration.engine !== undefined && this.#task.level >= STRICT_LEVEL
+    return this.#tables.migration.engine !== undefined && this.#task.level >= LEVEL_0_4
   }
 
   /** Whether a migration refuses a command. Unless the client sends it again, no late copy may run after a cancellation. */

@@ -4,7 +4,7 @@
  */
 
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
-import { CORRECTED_LEVEL, type Level } from '../../../format/command/level.ts'
+import { LEVEL_0_2, type Level } from '../../../format/command/level.ts'
 
 const MIB = 1024 * 1024
 
@@ -106,5 +106,5 @@ const FORMER_LIMIT = 10_000
 
 /** The limit of queues, topics or groups for an entry of this level. */
 export function limitAt(level: Level, limit: number): number {
-  return level < CORRECTED_LEVEL ? Math.min(limit, FORMER_LIMIT) : limit
+  return level < LEVEL_0_2 ? Math.min(limit, FORMER_LIMIT) : limit
 }

@@ -5,7 +5,7 @@ import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
-import { CORRECTED_LEVEL, type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import {
   encodeGroupState,
   GROUP_KEEP_MS,
@@ -115,7 +115,7 @@ export class ConsumerGroups {
     const lease = reader.u53()
     const keepMs = reader.u53()
     expectEnd(reader, end)
-    const isAllowed = group !== undefined && (group.has(lease) || (lease === 0 && level >= STRICT_LEVEL))
+    const isAllowed = group !== undefined && (group.has(lease) || (lease === 0 && level >= LEVEL_0_4))
     if (isAllowed) {
       group.keepMs = keepMs
       this.#expires(group.expiresAt, { time, level })
@@ -187,7 +187,7 @@ export class ConsumerGroups {
     if (step === 'check' || outcome.status !== STATUS.ok) return
     const group = present ?? this.#found(key)
     group.commit(partition, offset, lease === 0 || level < FORWARD_LEVEL)
-    if (level >= CORRECTED_LEVEL) group.seen = time
+    if (level >= LEVEL_0_2) group.seen = time
   }
 
   leaseEnded(lease: number, at: Moment): void {
@@ -309,7 +309,7 @@ export class ConsumerGroups {
 
   #leave(group: ConsumerGroup, lease: number, { time, level }: Moment, kept?: number): void {
     group.leave(lease, this.#services.revise(time), kept)
-    if (level >= CORRECTED_LEVEL) group.seen = time
+    if (level >= LEVEL_0_2) group.seen = time
     if (group.isBlank) this.#delete(group)
     else this.#expires(group.expiresAt, { time, level })
     this.#announce(group)

@@ -4,7 +4,7 @@ import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import type { TopicRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import { LEVEL_0_3, type Level } from '../../../format/command/level.ts'
 import type { TopicView } from '../table/leader-view.ts'
 import { RecordCompaction } from './record-compaction.ts'
 import { RecordLog } from './record-log.ts'
@@ -121,7 +121,7 @@ export class Partition {
   /** Leaves out this many offsets before the next record. */
   skip(offsets: number, level: Level): void {
     const { next } = this.log
-    if (level >= LOSSLESS_LEVEL) this.#gaps = [...this.#gaps, [next, next + offsets] as const].slice(-MOST_GAPS)
+    if (level >= LEVEL_0_3) this.#gaps = [...this.#gaps, [next, next + offsets] as const].slice(-MOST_GAPS)
     this.log.skip(offsets)
   }
 

@@ -9,7 +9,7 @@ import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { TopicRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { differing, expectEnd, STATUS } from '../../../format/command/command.ts'
-import { CORRECTED_LEVEL, FIRST_LEVEL, type Level, RULED_LEVEL, STANDBY_LEVEL } from '../../../format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_5, type Level } from '../../../format/command/level.ts'
 import {
   decodeTopicSettings,
   encodeTopicSettings,
@@ -309,14 +309,14 @@ export class TopicTable implements Table, TopicView {
     if (outcome.status !== STATUS.ok || step === 'check') return
     const topic = this.#topic(name)
     const partition = topic.partitions?.get(number) ?? this.#begin(topic, number)
-    if (level >= CORRECTED_LEVEL) {
+    if (level >= LEVEL_0_2) {
       topic.used = time
       if (partition.log.next === 0) partition.begin({ offset: this.#beginning, time })
     }
     outcome.revision = partition.publish(time, key, reader.bytes.subarray(content, end))
     if (partition.log.count === 1) this.#await(partition)
     this.#followers.appended(name, number)
-    if (level >= RULED_LEVEL && !topic.isConfigured) outcome.status = STATUS.unruled
+    if (level >= LEVEL_0_1 && !topic.isConfigured) outcome.status = STATUS.unruled
   }
 
   #configure({ kind, reader, end, outcome, time, level }: Task): void {
@@ -329,10 +329,10 @@ export class TopicTable implements Table, TopicView {
     outcome.status = isOther ? STATUS.conflict : this.#hasRoom(name, level) ? STATUS.ok : STATUS.full
     outcome.revision = isOther ? present : settings.partitions
     if (outcome.status !== STATUS.ok) return
-    if (level >= RULED_LEVEL)
+    if (level >= LEVEL_0_1)
       outcome.revision = known?.isConfigured ? differing(known.settings, settings, TOPIC_SETTINGS) : 0
     const topic = this.#topic(name)
-    if (level >= CORRECTED_LEVEL) topic.used = time
+    if (level >= LEVEL_0_2) topic.used = time
     if (kind === TOPIC_COMMAND.topicConfirm && topic.isConfigured) return
     if (!topic.isConfigured) this.#announce(name, settings, time)
     topic.settings = this.#shared(settings)
@@ -350,20 +350,20 @@ export class TopicTable implements Table, TopicView {
     setOutcome(outcome, topic === undefined ? STATUS.absent : STATUS.ok)
     for (const { log } of topic?.partitions?.values() ?? []) outcome.revision += log.count
     this.#forget(name)
-    this.#groups.deleteOf(name, level >= CORRECTED_LEVEL ? time : undefined)
+    this.#groups.deleteOf(name, level >= LEVEL_0_2 ? time : undefined)
     this.#followers.deleted(name)
   }
 
   /** Plans the next search for unused topics and groups, for log entries from level 3 on. */
   #awaitSweep({ level, time }: Task): void {
-    if (level < CORRECTED_LEVEL) return
+    if (level < LEVEL_0_2) return
     if (this.#topics.size + this.#groups.size === 0) this.#sweepAt = 0
     else if (this.#sweepAt === 0) this.#sweepAt = time + SWEEP_MICROS
   }
 
   /** Brings the next search forward to the end of a group, for log entries from level 6 on. */
   #sweepBy(end: LeaderMicros, { time, level }: Moment): void {
-    if (level < STANDBY_LEVEL) return
+    if (level < LEVEL_0_5) return
     const earliest = time + VISIT_MICROS * (this.#topics.size + this.#groups.size)
     this.#sweepAt = Math.min(this.#sweepAt, Math.max(end, earliest))
   }

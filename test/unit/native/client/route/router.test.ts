@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { TroupeError } from '../../../../../src/base/error.ts'
-import { CORRECTED_LEVEL } from '../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../src/native/format/command/level.ts'
 import { text, World } from '../world.ts'
 
 test('when another Raft group takes over a shard, clients follow its leader, even if the term of this group is lower', async () => {
@@ -65,7 +65,7 @@ test('a client still gets the `ttl` of a key after a node has reported an outdat
   const { maps } = world.driver()
   await world.time.until(maps.set('m', 'a', text('1'), { ttl: 60_000 }))
   const current = world.topology.bind(world)
-  world.topology = (self) => ({ ...current(self), level: CORRECTED_LEVEL })
+  world.topology = (self) => ({ ...current(self), level: LEVEL_0_2 })
   for (const engine of world.engines) engine.publish()
   await world.time.settle()
   expect(await world.time.until(maps.get('m', 'a', {}))).toMatchObject({ ttl: expect.any(Number) })

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { CORRECTED_LEVEL } from '../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../src/native/format/command/level.ts'
 import { TestCluster } from './cluster.ts'
 
 test('two nodes that join a single one are members within half a second', async () => {
@@ -12,10 +12,10 @@ test('two nodes that join a single one are members within half a second', async 
 })
 
 test('a new node waits, and is not refused, while the members run an older version', { tags: 'long' }, async () => {
-  const settings = { level: CORRECTED_LEVEL - 1 }
+  const settings = { level: LEVEL_0_2 - 1 }
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { settings })
   await cluster.run(5000)
-  settings.level = CORRECTED_LEVEL
+  settings.level = LEVEL_0_2
   const joined = cluster.join('n4', 'n1')
   await cluster.run(60_000)
   expect(joined.isFounded).toBe(false)

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { SHARD_LIMITS, Shard } from '../../../../../src/native/engine/machine/shard/shard.ts'
 import { COMMAND } from '../../../../../src/native/format/command/command.ts'
 import { attachPart, fencePart } from '../../../../../src/native/format/command/lease.ts'
-import { CORRECTED_LEVEL } from '../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../src/native/format/command/level.ts'
 import { encodeSend, QUEUE_COMMAND } from '../../../../../src/native/format/command/queue.ts'
 import { emitPart, PARTS_LIMIT, type Part } from '../../../../../src/native/format/command/transaction.ts'
 import { testRuns } from '../../../../seeds.ts'
@@ -194,7 +194,7 @@ test('a transaction that has passed its check executes all its commands, even if
   const send = (queue: string): Part => {
     return { kind: QUEUE_COMMAND.send, encode: (writer) => encodeSend(writer, { ...outgoing('m'), queue }) }
   }
-  const [reply] = applyEntry(shard, batchOf(1, [together([send('a'), send('b')])], CORRECTED_LEVEL))
+  const [reply] = applyEntry(shard, batchOf(1, [together([send('a'), send('b')])], LEVEL_0_2))
   expect(reply?.status).toBe('unruled')
 })
 

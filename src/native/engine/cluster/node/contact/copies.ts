@@ -1,7 +1,7 @@
 /** Knows which other nodes have the data of a group. */
 
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
-import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
+import { LEVEL_0_5 } from '../../../../format/command/level.ts'
 import { isKeeper } from '../../../wire/member-state.ts'
 import type { Groups } from '../../group/groups.ts'
 import { inLine, isFit } from '../../member/roles.ts'
@@ -16,7 +16,7 @@ interface Parts {
 
 /** While the nodes change from manual roles or from 0.4.0, they cannot count on stand-bys. */
 export function hasStandbys({ settings, groups, readiness }: Parts): boolean {
-  return settings.choosesRoles === true && groups.level >= STANDBY_LEVEL && !readiness.meetsManualRoles
+  return settings.choosesRoles === true && groups.level >= LEVEL_0_5 && !readiness.meetsManualRoles
 }
 
 /** Lists the members that are ready to take over with their copies, the newest first. Undefined without stand-bys. */

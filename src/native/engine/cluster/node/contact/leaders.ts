@@ -2,7 +2,7 @@
 
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { CORRECTED_LEVEL } from '../../../../format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../format/command/level.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
 import type { LogIndex, Term } from '../../../protocol/core.ts'
 import type { PeerProgress } from '../../../protocol/raft/raft.ts'
@@ -121,8 +121,7 @@ export class Leaders {
    */
   towardsMeta(): NodeId | undefined {
     const leader = this.relayFor(META_GROUP)
-    if (this.#groups.level < CORRECTED_LEVEL || (leader !== undefined && this.#readiness.leadsMeta(leader)))
-      return leader
+    if (this.#groups.level < LEVEL_0_2 || (leader !== undefined && this.#readiness.leadsMeta(leader))) return leader
     const others = this.#groups.members.filter((node) => node !== this.#self && this.#liveness.isInContact(node))
     return others[this.#metaTurn++ % others.length]
   }

@@ -5,7 +5,7 @@
 
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
+import { LEVEL_0_5 } from '../../../../format/command/level.ts'
 import { isSlowItself, NO_SCORE, type Score, STANDING, type ToldScore } from '../../../wire/score.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
@@ -57,7 +57,7 @@ export class Scores implements NodePart {
 
   /** Returns how well a node suits as a leader. All suit equally while a member has an earlier version, which would disagree. */
   standingOf(node: NodeId): number {
-    return this.#parts.groups.level < STANDBY_LEVEL ? STANDING.good : this.of(node).standing
+    return this.#parts.groups.level < LEVEL_0_5 ? STANDING.good : this.of(node).standing
   }
 
   /** Whether this node is slow again soon after it was slow before. Then its own leadership may be the cause. */

@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter, malformed } from '../../../../../base/binary/by
 import { isTroupeError } from '../../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { CORRECTED_LEVEL, LEVEL, type Level, STANDBY_LEVEL } from '../../../../format/command/level.ts'
+import { LEVEL, LEVEL_0_2, LEVEL_0_5, type Level } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import type { Network } from '../../../host/port.ts'
 import { isNews } from '../../../protocol/eventual/message.ts'
@@ -155,9 +155,9 @@ export class Transport implements NodePart {
     if (peer === undefined) return
     peer.isTrusted = true
     const { ports, settings } = this.#context
-    const isCurrent = level >= CORRECTED_LEVEL
+    const isCurrent = level >= LEVEL_0_2
     if (isCurrent) peer.window = new SendWindow((frame) => this.#sendAdmitted(peer, frame), this.#windowBytes)
-    if (Math.min(level, settings.level ?? LEVEL) >= STANDBY_LEVEL) {
+    if (Math.min(level, settings.level ?? LEVEL) >= LEVEL_0_5) {
       const leastBytes = Math.min(LEAST_BYTES, this.#windowBytes)
       peer.copies = new CopySender((frame) => this.sendFrame(node, frame), ports.clock, leastBytes)
     }

@@ -8,7 +8,7 @@ import { hashText } from '../../../../../base/binary/hash.ts'
 import { TroupeError } from '../../../../../base/error.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../../base/time.ts'
-import { CORRECTED_LEVEL, expectLevel, LEVEL, type Level } from '../../../../format/command/level.ts'
+import { expectLevel, LEVEL, LEVEL_0_2, type Level } from '../../../../format/command/level.ts'
 import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
 import type { Zones } from '../../../../format/sharding/zones.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
@@ -393,7 +393,7 @@ export class Introductions implements NodePart {
   #join({ founders, members, self, levels }: Introduction): void {
     const node = self.node as NodeId
     // The peer's own version counts: if it has just joined, it does not know yet which level the cluster has agreed on.
-    if (levels.own < CORRECTED_LEVEL) {
+    if (levels.own < LEVEL_0_2) {
       this.#ports.observe({ type: 'waiting', node })
       this.#ports.network.disconnect(node)
       return

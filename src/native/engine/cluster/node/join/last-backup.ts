@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../../../../../base/identity.ts'
-import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
+import { LEVEL_0_5 } from '../../../../format/command/level.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
@@ -99,6 +99,6 @@ export class LastBackup {
     const isOpen = (node: NodeId): boolean => node !== self && transport.isUp(node) && !readiness.has('holds', node)
     if (readiness.peersThat('seals').some((peer) => peer < self)) return false
     // An earlier version cannot hold its clients back.
-    return groups.level < STANDBY_LEVEL || !groups.members.some(isOpen)
+    return groups.level < LEVEL_0_5 || !groups.members.some(isOpen)
   }
 }

@@ -6,7 +6,7 @@
 import { ByteReader, ByteWriter, equalBytes } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import type { GroupId } from '../../../../../base/identity.ts'
-import { FIRST_LEVEL, type Level, STRICT_LEVEL } from '../../../../format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_4, type Level } from '../../../../format/command/level.ts'
 import {
   decodeShardMap,
   encodeShardMap,
@@ -81,7 +81,7 @@ export class StoredManifest {
 
   /** A single node has nobody to ask for its manifest. Below this level, an earlier version could let the copy get old. */
   get #needsCopy(): boolean {
-    return this.facts.level >= STRICT_LEVEL && this.facts.members.members.length === 1
+    return this.facts.level >= LEVEL_0_4 && this.facts.members.members.length === 1
   }
 
   /** Whether the disk has damaged the log of a group, and the other nodes have not repaired it yet. */

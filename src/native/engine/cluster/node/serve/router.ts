@@ -7,7 +7,7 @@ import { COMMAND_LIMIT_BYTES } from '../../../../../base/limit.ts'
 import type { MemberProgress } from '../../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../../contract/model/status.ts'
 import { engineKind } from '../../../../format/command/admission.ts'
-import { STANDBY_LEVEL } from '../../../../format/command/level.ts'
+import { LEVEL_0_5 } from '../../../../format/command/level.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
 import { type Channel, sendView } from '../../../../format/wire/channel.ts'
 import { commandOf, isCommand } from '../../../../format/wire/delivery.ts'
@@ -524,7 +524,7 @@ export class NodeRouter implements NodePart {
     this.#intents.note(source, request)
     const node = source.isPeer ? this.#parts.leaders.relayFor(group) : this.#parts.leaders.nodeFor(group)
     if (node !== undefined) {
-      const mayWitness = own !== undefined && this.#parts.groups.level >= STANDBY_LEVEL
+      const mayWitness = own !== undefined && this.#parts.groups.level >= LEVEL_0_5
       const sent = mayWitness ? witnessed(request, own, node, this.#witnessWriter) : request
       this.#forwards.forward(source, sent, node, this.#parts.leaders.leaderOf(group))
     } else if (this.#isLoadingAlone(group)) source.reply(request.id, REPLY.refused, LOADING)

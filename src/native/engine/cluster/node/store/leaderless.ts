@@ -3,7 +3,7 @@
 import { hashText } from '../../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { FIRST_LEVEL, LOSSLESS_LEVEL } from '../../../../format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_3 } from '../../../../format/command/level.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
 import { readWarranted } from '../../../../format/wire/warrant.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
@@ -227,7 +227,7 @@ export class Leaderless implements NodePart {
   /** Whether all members can store deadlines. The founders of a new cluster know that without a majority. */
   get #canExpire(): boolean {
     const { groups, manifest } = this.#parts
-    return groups.level >= LOSSLESS_LEVEL || (manifest.facts.foundingLevel >= LOSSLESS_LEVEL && this.#isLevelDue)
+    return groups.level >= LEVEL_0_3 || (manifest.facts.foundingLevel >= LEVEL_0_3 && this.#isLevelDue)
   }
 
   /** A node that has just joined has the first level, until it learns that of the cluster. */
@@ -238,7 +238,7 @@ export class Leaderless implements NodePart {
   /** Whether the members are about to agree on the level that deadlines need. */
   get #isLevelDue(): boolean {
     const { groups, introductions } = this.#parts
-    return !groups.isLevelHeld && introductions.commonLevel() >= LOSSLESS_LEVEL
+    return !groups.isLevelHeld && introductions.commonLevel() >= LEVEL_0_3
   }
 
   /** Whether this node leaves, and reaches no member that stays. The others then remove it without its new changes. */

@@ -2,7 +2,7 @@
 
 import type { TroupeError } from '../../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
-import { STRICT_LEVEL } from '../../../../format/command/level.ts'
+import { LEVEL_0_4 } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import { LOCAL_GROUP, LocalLog } from '../../../host/local-log.ts'
 import { DEFAULT_COMPACTION } from '../../../host/snapshot-policy.ts'
@@ -45,7 +45,7 @@ export class NodeStorage implements NodePart {
     this.#context = context
     this.#groups = groups
     ports.snapshots.needsParity = (id) =>
-      groups.level >= STRICT_LEVEL && !ports.isDiskFull() && (groups.get(id)?.isAlone ?? groups.members.length === 1)
+      groups.level >= LEVEL_0_4 && !ports.isDiskFull() && (groups.get(id)?.isAlone ?? groups.members.length === 1)
     const isVolatile = settings.durability === 'memory'
     const newLog = (group: GroupId, bytesBetween: number): LocalLog =>
       new LocalLog(ports, { group, isVolatile, isDamaged: manifest.isDamaged(group), bytesBetween })

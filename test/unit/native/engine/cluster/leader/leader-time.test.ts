@@ -5,7 +5,7 @@ import { LeaderTime } from '../../../../../../src/native/engine/cluster/leader/l
 import { MajorityClock } from '../../../../../../src/native/engine/cluster/leader/majority-clock.ts'
 import { ON_TIME } from '../../../../../../src/native/engine/machine/table/calendar.ts'
 import { DOUBT } from '../../../../../../src/native/format/command/batch.ts'
-import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../../src/native/format/command/level.ts'
 
 const START: Millis = 1_900_000_000_000
 const HOUR: Millis = 3_600_000
@@ -40,7 +40,7 @@ class Computer implements Clock {
 }
 
 /** The time of a shard on a single node, whose log ends at `applied`. */
-function timeOn(clock: Computer, applied: number, level = LOSSLESS_LEVEL, calendar = ON_TIME): LeaderTime {
+function timeOn(clock: Computer, applied: number, level = LEVEL_0_3, calendar = ON_TIME): LeaderTime {
   const majority = new MajorityClock({ clock, members: () => [], jumped: () => {} })
   return new LeaderTime({ clock, majority, machine: { time: applied, calendar }, level: () => level })
 }
@@ -129,7 +129,7 @@ describe('the calendar of a shard', () => {
     [-HOUR, undefined],
   ])('the calendar follows a step of %d ms after ten minutes, and the time does not', (step, doubt) => {
     const computer = new Computer(5)
-    const time = timeOn(computer, 0, STRICT_LEVEL)
+    const time = timeOn(computer, 0, LEVEL_0_4)
     expect(told(time)).toBeUndefined()
     computer.step(step)
     expect(told(time)).toBe(doubt)
@@ -141,7 +141,7 @@ describe('the calendar of a shard', () => {
 
   test('the calendar follows a step back of more than three hours at once', () => {
     const computer = new Computer(5)
-    const time = timeOn(computer, 0, STRICT_LEVEL)
+    const time = timeOn(computer, 0, LEVEL_0_4)
     told(time)
     computer.step(-4 * HOUR)
     expect(told(time)).toBe(computer.wallTime() * 1000)
@@ -153,7 +153,7 @@ describe('the calendar of a shard', () => {
     ['that is just before the log does not add the lead', START + 5, START + 5],
   ])('with a lead of a day, a clock %s', (_, logged, expected) => {
     const calendar = { ...ON_TIME, lead: 24 * HOUR * 1000 }
-    expect(millis(timeOn(new Computer(5), logged * 1000, STRICT_LEVEL, calendar))).toBe(expected)
+    expect(millis(timeOn(new Computer(5), logged * 1000, LEVEL_0_4, calendar))).toBe(expected)
   })
 })
 

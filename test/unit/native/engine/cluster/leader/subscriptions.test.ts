@@ -5,7 +5,7 @@ import { Source } from '../../../../../../src/native/engine/cluster/stream/sourc
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { BatchWriter } from '../../../../../../src/native/format/command/batch.ts'
 import { encodeHead } from '../../../../../../src/native/format/command/command.ts'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import { decodeRecords, encodePublish, TOPIC_COMMAND } from '../../../../../../src/native/format/command/topic.ts'
 import { REPLY } from '../../../../../../src/native/format/wire/request.ts'
 import { readSubscriptionEvent } from '../../../../../../src/native/format/wire/subscription.ts'
@@ -46,7 +46,7 @@ function world() {
   const run = (time: number, ...commands: Uint8Array[]): void => {
     const batch = new BatchWriter()
     for (const each of commands) batch.add(each)
-    shard.apply(batch.finish(time, CORRECTED_LEVEL), () => {})
+    shard.apply(batch.finish(time, LEVEL_0_2), () => {})
     subscriptions.advance()
   }
   const open = (

@@ -7,7 +7,7 @@ import {
   NO_MANIFEST,
 } from '../../../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
-import { CORRECTED_LEVEL, LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import { TestCluster } from '../cluster.ts'
 
 const NAMES = ['n1', 'n2', 'n3']
@@ -16,7 +16,7 @@ const NAMES = ['n1', 'n2', 'n3']
 async function upgraded(holdsLevel: boolean): Promise<TestCluster> {
   const founders = NAMES.map((node) => ({ node, directory: `directory of ${node}`, address: `${node}:7400` }))
   const membership = { founders, founded: true }
-  const stored = encodeManifest({ ...NO_MANIFEST, level: CORRECTED_LEVEL - 1, membership, members: listOf(founders) })
+  const stored = encodeManifest({ ...NO_MANIFEST, level: LEVEL_0_2 - 1, membership, members: listOf(founders) })
   // Nodes that start later are empty.
   let starts = 0
   const cluster = new TestCluster(NAMES, 2, {
@@ -52,7 +52,7 @@ test('an upgraded cluster activates its version by itself', async () => {
 test('with manual activation, an upgraded cluster keeps its level until an operator activates the version', async () => {
   const cluster = await upgraded(true)
   expect(await outcomeOf(cluster, (troupe) => troupe.cluster.removeNode('n3'))).toContain('run `troupe activate` first')
-  expect(levelOf(cluster)).toBe(CORRECTED_LEVEL - 1)
+  expect(levelOf(cluster)).toBe(LEVEL_0_2 - 1)
   expect(await outcomeOf(cluster, (troupe) => troupe.cluster.activateVersion())).toBe('done')
   expect(levelOf(cluster)).toBe(LEVEL)
 })
@@ -66,7 +66,7 @@ test('an operator can activate a version without a member that is down, but only
   expect(await outcomeOf(cluster, (troupe) => troupe.cluster.activateVersion())).toContain(
     '`troupe activate --without n3`',
   )
-  expect(levelOf(cluster)).toBe(CORRECTED_LEVEL - 1)
+  expect(levelOf(cluster)).toBe(LEVEL_0_2 - 1)
   expect(await outcomeOf(cluster, without)).toBe('done')
   expect(levelOf(cluster)).toBe(LEVEL)
 })

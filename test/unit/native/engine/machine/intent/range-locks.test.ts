@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { COMMAND, encodeGet, encodeSet } from '../../../../../../src/native/format/command/command.ts'
 import { INTENT_COMMAND, writePreparation } from '../../../../../../src/native/format/command/intent.ts'
-import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../../src/native/format/command/level.ts'
 import { RangeDigest, rangePart } from '../../../../../../src/native/format/command/range.ts'
 import { encodeTransaction, type Part } from '../../../../../../src/native/format/command/transaction.ts'
 import { applyEntry, batchOf, bytes, clearing, command, contents } from '../operations.ts'
@@ -10,7 +10,7 @@ import { applyEntry, batchOf, bytes, clearing, command, contents } from '../oper
 const TURN = 7
 
 function statuses(shard: Shard, ...commands: Uint8Array[]): string[] {
-  return applyEntry(shard, batchOf(1000, commands, STRICT_LEVEL)).map(({ status }) => status)
+  return applyEntry(shard, batchOf(1000, commands, LEVEL_0_4)).map(({ status }) => status)
 }
 
 function setPart(key: string): Part {
@@ -82,7 +82,7 @@ test('the intent of a turn passes the writes that wait for its range, and a read
 })
 
 test('an entry below level 5 knows no ranges, and a range that ends too early is malformed', () => {
-  const replies = applyEntry(new Shard(), batchOf(1, [committing(emptyRange('a', 'b'))], LOSSLESS_LEVEL))
+  const replies = applyEntry(new Shard(), batchOf(1, [committing(emptyRange('a', 'b'))], LEVEL_0_3))
   expect(replies.map(({ status }) => status)).toEqual(['unsupported'])
   const cut: Part = { kind: COMMAND.expectRange, encode: (writer) => writer.text('m') }
   expect(statuses(new Shard(), committing(cut, setPart('a')), preparing(1, cut))).toEqual(['malformed', 'malformed'])

@@ -15,7 +15,7 @@ import {
   verdictPart,
   writePreparation,
 } from '../../../../../../src/native/format/command/intent.ts'
-import { LEVEL, LOSSLESS_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_3 } from '../../../../../../src/native/format/command/level.ts'
 import { encodePublish, TOPIC_COMMAND } from '../../../../../../src/native/format/command/topic.ts'
 import { encodeTransaction, type Part } from '../../../../../../src/native/format/command/transaction.ts'
 import { applyEntry, batchOf, clearing, command, contents, from, setting } from '../operations.ts'
@@ -155,7 +155,7 @@ test('the record of an intent gets the date of the calendar, like any other', ()
 })
 
 test('an entry of level 4 sends a strict prepare back, so that its client tries again', () => {
-  expect(run(new Shard(), 1, [reserving(1, [A]), preparing(2, [B])], LOSSLESS_LEVEL)).toEqual(['moved', 'moved'])
+  expect(run(new Shard(), 1, [reserving(1, [A]), preparing(2, [B])], LEVEL_0_3)).toEqual(['moved', 'moved'])
 })
 
 test('a replica that loads a snapshot after each entry gives the same turns as one that executes the log', {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { COMMAND, type CommandReply } from '../../../../../../src/native/format/command/command.ts'
-import { CORRECTED_LEVEL, type Level } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2, type Level } from '../../../../../../src/native/format/command/level.ts'
 import { encodeSplice, type Hunk } from '../../../../../../src/native/format/command/splice.ts'
 import { encodeTransaction } from '../../../../../../src/native/format/command/transaction.ts'
 import { applyEntry, batchOf, command, get } from '../operations.ts'
@@ -12,7 +12,7 @@ const hunk = (at: number, removed: number, ...inserted: number[]): Hunk => {
 const splicing = (ifRevision: number, ...hunks: Hunk[]) =>
   command(COMMAND.splice, (writer) => encodeSplice(writer, { map: 'm', key: 'k', ifRevision, hunks }))
 
-function run(shard: Shard, time: number, given: Uint8Array, level: Level = CORRECTED_LEVEL): CommandReply | undefined {
+function run(shard: Shard, time: number, given: Uint8Array, level: Level = LEVEL_0_2): CommandReply | undefined {
   return applyEntry(shard, batchOf(time, [given], level))[0]
 }
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
 import { needsMemory } from '../../../../../../src/native/format/command/admission.ts'
 import { COMMAND, COMMAND_HEAD_BYTES } from '../../../../../../src/native/format/command/command.ts'
-import { CORRECTED_LEVEL, RULED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_1, LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import {
   BUNDLE_LIMIT,
   countMessages,
@@ -31,7 +31,7 @@ function acknowledgingAll(...ids: readonly number[]): Uint8Array {
 const statusOf = (machine: TestShard, one: Uint8Array) => machine.do(one)[0]?.status
 
 test('a bundle of messages leaves the same state as its messages one by one', () => {
-  const [together, alone] = [new TestShard(CORRECTED_LEVEL), new TestShard(CORRECTED_LEVEL)]
+  const [together, alone] = [new TestShard(LEVEL_0_2), new TestShard(LEVEL_0_2)]
   const last = together.ok(sendingAll(['a', '', 'c']))
   expect(['a', '', 'c'].map((payload) => alone.send(payload))).toEqual([last - 2, last - 1, last])
   expect(together.shard.digest()).toBe(alone.shard.digest())
@@ -41,7 +41,7 @@ test('a bundle of messages leaves the same state as its messages one by one', ()
 test.each(['reject', 'drop-oldest'] as const)(
   'a queue with the overflow %s takes no message of a bundle unless all fit',
   (overflow) => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     machine.ok(configuring({ limit: 3, overflow }))
     machine.send('a')
     expect(statusOf(machine, sendingAll(['b', 'c', 'd']))).toBe('full')
@@ -51,14 +51,14 @@ test.each(['reject', 'drop-oldest'] as const)(
 )
 
 test('a queue in a single shard refuses a bundle whose sender uses all shards', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   machine.ok(configuring({ single: true }))
   expect(statusOf(machine, sendingAll(['a', 'b'], { isSpread: true }))).toBe('elsewhere')
   expect(machine.work()).toEqual([])
 })
 
 test('a bundle of acknowledgements removes no message if one of them is gone', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const [a = 0, b = 0, c = 0, d = 0] = ['a', 'b', 'c', 'd'].map((payload) => machine.send(payload))
   machine.ok(acknowledgingAll(b, a, b))
   expect(statusOf(machine, acknowledgingAll(c, a, d))).toBe('fenced')
@@ -66,7 +66,7 @@ test('a bundle of acknowledgements removes no message if one of them is gone', (
 })
 
 test('a malformed bundle changes nothing', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const id = machine.send('kept')
   const malformed = [
     sendingAll(['a', 'bb']).slice(0, -1),
@@ -82,7 +82,7 @@ test('a malformed bundle changes nothing', () => {
 })
 
 test('a bundle is not executed in an entry of version 0.1.0, or as a part of a transaction', () => {
-  const [old, current] = [new TestShard(RULED_LEVEL), new TestShard(CORRECTED_LEVEL)]
+  const [old, current] = [new TestShard(LEVEL_0_1), new TestShard(LEVEL_0_2)]
   const id = old.send('kept')
   expect(current.send('kept')).toBe(id)
   for (const bundle of [sendingAll(['a', 'b']), acknowledgingAll(id, id)]) {

@@ -3,7 +3,7 @@ import { ValueCodec } from '../../../../../../src/base/value/codec.ts'
 import type { IfDead } from '../../../../../../src/contract/contract.ts'
 import { headerOf } from '../../../../../../src/contract/convention/flow.ts'
 import { decodeOutcomes, encodeOutcomesQuery } from '../../../../../../src/native/format/command/child-loss.ts'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeChildren,
   encodeArrive,
@@ -49,7 +49,7 @@ const codec = new ValueCodec()
 
 /** A flow with one child. The test then ends the child in some way. */
 function scene(content: Content = {}): { machine: TestShard; flow: number; child: number } {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const flow = machine.ok(starting('f\x007', 1))
   return { machine, flow, child: machine.ok(child('f\x007', 0, content)) }
 }
@@ -89,7 +89,7 @@ describe('flows whose children end without a result', () => {
   })
 
   test('if the child of a flow is a duplicate of a finished message, the flow gets the result of that message', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     const same = { deduplication: 'cover', windowMs: 60_000 }
     const earlier = machine.send('cover', same)
     machine.ok(
@@ -106,7 +106,7 @@ describe('flows whose children end without a result', () => {
   test.each(['drop', 'replace', 'debounce', 'requeue'] as const)(
     "if another message takes the place of a flow's child with `%s`, the flow waits for that message",
     (mode) => {
-      const machine = new TestShard(CORRECTED_LEVEL)
+      const machine = new TestShard(LEVEL_0_2)
       const same = { deduplication: 'cover', mode, windowMs: 1 }
       const flow = machine.ok(starting('f\x007', 2))
       const cover = machine.ok(child('f\x007', 0, same))
@@ -134,7 +134,7 @@ describe('flows whose children become dead letters', () => {
     decodeOutcomes(machine.shard.query(bytes((to) => encodeOutcomesQuery(to, { queue: QUEUE, id }, 0))).slice())
       ?.outcomes
   const begin = (ifDead: IfDead) => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     const flow = machine.ok(starting('f\x007', 2))
     const named = headerOf({ shard: 0, queue: QUEUE, flow: 'f\x007', child: 0, ifDead })
     const id = machine.ok(sending('child', { headers: { 'troupe-parent': named } }))
@@ -174,7 +174,7 @@ describe('flows whose children become dead letters', () => {
 
 describe('a flow', () => {
   test('once a flow has ended, a flow of the same name can be sent, and ignores the children of the earlier one', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     const first = machine.ok(starting('f\x001', 1))
     expect(machine.do(starting('f\x002', 1))).toEqual([{ status: 'conflict', revision: first }])
     machine.ok(removing(first))

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { decodeCommandReply } from '../../../../../../src/native/format/command/command.ts'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import { encodeFind } from '../../../../../../src/native/format/command/queue.ts'
 import { bytes } from '../operations.ts'
 import { QUEUE, redriving, rejecting, removing, TestShard } from './operations.ts'
@@ -12,7 +12,7 @@ function find({ shard }: TestShard, name = 'ann'): number {
 }
 
 test('if several dead letters have the same deduplication id, a search finds the newest one, also on a replica that has loaded a snapshot', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const dead: number[] = []
   for (const payload of ['1', '2', '3']) {
     const id = machine.send(payload, same)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { CORRECTED_LEVEL, RULED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_1, LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import { encodeRetry, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import { command } from '../operations.ts'
 import { acknowledging, QUEUE, retrying, sending, TestShard, text } from './operations.ts'
@@ -8,7 +8,7 @@ const postponing = (id: number, delayMs: number) =>
   command(QUEUE_COMMAND.postpone, (writer) => encodeRetry(writer, { queue: QUEUE, id }, delayMs, text('unread')))
 
 test('if a handler postpones its message, the message and its key wait for the delay, and no attempt is counted', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const first = machine.ok(sending('first', { key: 'k' }))
   machine.ok(sending('second', { key: 'k' }))
   const { queues } = machine.shard.view
@@ -19,11 +19,11 @@ test('if a handler postpones its message, the message and its key wait for the d
   machine.ms += 500
   machine.do()
   expect(hold()).toMatchObject({ id: first, attempts: 0 })
-  expect(new TestShard(RULED_LEVEL).do(postponing(1, 0))).toMatchObject([{ status: 'unsupported' }])
+  expect(new TestShard(LEVEL_0_1).do(postponing(1, 0))).toMatchObject([{ status: 'unsupported' }])
 })
 
 test('after a change of leader, a consumer can claim its message if nobody else has it and no attempt was counted meanwhile', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const [first, second] = [machine.ok(sending('first', { key: 'k' })), machine.ok(sending('second', { key: 'k' }))]
   const { queues } = machine.shard.view
   expect(queues.claim(QUEUE, first, 1)).toBeUndefined()

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
-import { LEVEL, STRICT_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_4 } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeSettings,
   decodeSettingsAnswer,
@@ -19,7 +19,7 @@ const holding = (key: string, durationMs: number) =>
   command(QUEUE_COMMAND.hold, (writer) => encodeHold(writer, QUEUE, key, durationMs))
 
 test.each([
-  [STRICT_LEVEL, 'small', 'malformed', 'unsupported'],
+  [LEVEL_0_4, 'small', 'malformed', 'unsupported'],
   [LEVEL, 'large', 'ok', 'ok'],
 ])('at level %i, a full queue drops from the %s key, a limit of keys is %s and a hold is %s', (level, ...wanted) => {
   const machine = new TestShard(level)

@@ -5,7 +5,7 @@ import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.t
 import { encodePiece } from '../../../../../../src/native/engine/machine/shard/snapshot.ts'
 import { MemoryPieces, type Piece } from '../../../../../../src/native/engine/machine/table/pieces.ts'
 import { COMMAND, decodeCommandReply } from '../../../../../../src/native/format/command/command.ts'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import {
   encodeContent,
   encodeLargeHead,
@@ -191,7 +191,7 @@ describe('a large payload', () => {
   })
 
   test('if a large message is replaced by one with the same payload, the payload is kept', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     const replacing: Content = { deduplication: 'd', mode: 'replace' }
     upload(machine, content(25))
     const id = machine.ok(sendingLarge(25, replacing))
@@ -301,7 +301,7 @@ describe('uploads that no message refers to', () => {
     })
 
   test('once all nodes support command level 3, uploads of large payloads that have paused for 5 s are dropped if others need their room', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     for (let id = 1; id <= 1024; id++) machine.ok(uploading(0, content(PIECE), id))
     machine.pass(4000)
     expect(machine.do(uploading(0, content(PIECE), 2000))[0]?.status).toBe('full')
@@ -315,7 +315,7 @@ describe('uploads that no message refers to', () => {
   })
 
   test('the command `discard` deletes an uploaded payload only if no message refers to it', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     for (const id of [1, 2]) machine.ok(uploading(0, content(PIECE), id))
     machine.ok(sendingLarge(PIECE, {}, 1))
     machine.do(discarding(1), discarding(2), discarding(3))

@@ -4,7 +4,7 @@ import { DEFAULT_QUEUE_RULES, type QueueRules } from '../../../../../../src/cont
 import { encodeRelay, encodeRelayed } from '../../../../../../src/native/engine/machine/shard/outbox.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import type { CommandReply } from '../../../../../../src/native/format/command/command.ts'
-import { FIRST_LEVEL, type Level, RULED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_1, type Level } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeInspect,
   decodePeek,
@@ -92,7 +92,7 @@ export class TestShard {
 
   constructor(level: Level = FIRST_LEVEL) {
     this.level = level
-    if (level >= RULED_LEVEL) this.ok(configuring({}))
+    if (level >= LEVEL_0_1) this.ok(configuring({}))
   }
 
   do(...commands: Uint8Array[]): CommandReply[] {

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { CORRECTED_LEVEL, LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import { retrying, sending, TestShard } from './operations.ts'
 
 const DEBOUNCED = { deduplication: 'd', mode: 'debounce', due: 600_000, maxDelayMs: 1000 } as const
 
 test.each([
-  [CORRECTED_LEVEL, '1', 0],
+  [LEVEL_0_2, '1', 0],
   [LEVEL, '1', 1],
   [LEVEL, 'one', 0],
 ])('in log entries of level %i, a failed message whose own limit is %s gives %i dead letters', (level, most, dead) => {
@@ -15,7 +15,7 @@ test.each([
 })
 
 test('a log entry of level 3 refuses a longest delay, as version 0.2.0 does', () => {
-  expect(new TestShard(CORRECTED_LEVEL).do(sending('a', DEBOUNCED))[0]?.status).toBe('malformed')
+  expect(new TestShard(LEVEL_0_2).do(sending('a', DEBOUNCED))[0]?.status).toBe('malformed')
 })
 
 test('a replica from a snapshot ends the longest delay at the same time, and the message then waits from that time', () => {

@@ -1,11 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { QueueRules } from '../../../../../../src/contract/model/rules.ts'
-import {
-  CORRECTED_LEVEL,
-  LEVEL,
-  type Level,
-  LOSSLESS_LEVEL,
-} from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_2, LEVEL_0_3, type Level } from '../../../../../../src/native/format/command/level.ts'
 import { configuring, QUEUE, TestShard } from './operations.ts'
 
 test('if the rate is limited for each key, a new leader waits out a short period, whose deliveries it does not know', () => {
@@ -25,7 +20,7 @@ describe.each([
   ['of a key', { keyRate: 1, keyRatePeriodMs: 86_400_000 }],
 ])('a rate of one message a day, %s', (_, rate) => {
   test('a rate limit of one message a day still holds after changes of leader, also on a restored replica', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     machine.ok(configuring(rate))
     for (const payload of ['a', 'b', 'c']) machine.send(payload, { key: 'k' })
     machine.shard.view.queues.lead(machine.ms * 1000)
@@ -43,7 +38,7 @@ describe.each([
   })
 
   test('when a queue gets a rate limit, it may deliver as many messages at once as the limit allows in one period', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     machine.ok(configuring(rate))
     for (const payload of ['a', 'b', 'c']) machine.send(payload, { key: 'k' })
     expect(machine.work()).toEqual(['a'])
@@ -53,7 +48,7 @@ describe.each([
 })
 
 test('a key of a queue keeps its turn among the other keys while its rate limit delays it', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   machine.ok(configuring({ keyRate: 1, keyRatePeriodMs: 1000 }))
   for (const payload of ['first', 'second']) machine.send(payload, { key: 'ann' })
   expect(machine.work()).toEqual(['first'])
@@ -129,7 +124,7 @@ describe.each([
   })
 
   test('in an entry of level 4, the shard forgets the deliveries as version 0.3.0 does', () => {
-    expect(deliveredByNewLeader(changed(LOSSLESS_LEVEL, rulesOf(5, 60_000)))).toBe(5)
+    expect(deliveredByNewLeader(changed(LEVEL_0_3, rulesOf(5, 60_000)))).toBe(5)
   })
 })
 

@@ -7,7 +7,7 @@ import { type QueueContext, QueueState } from '../../../../../../src/native/engi
 import { Uploads } from '../../../../../../src/native/engine/machine/queue/uploads.ts'
 import { MACHINE_LIMITS } from '../../../../../../src/native/engine/machine/table/limits.ts'
 import { MemoryPieces } from '../../../../../../src/native/engine/machine/table/pieces.ts'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeQueues,
   decodeSettingsAnswer,
@@ -30,7 +30,7 @@ const acknowledging = (queue: string, id: number) =>
 
 /** A shard with many queues, each of which has had one message. */
 function manyQueues(count: number): TestShard {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   for (let at = 0; at < count; at++) {
     const settings = { ...DEFAULT_QUEUE_RULES, maxAttempts: (at % 3) + 1 }
     machine.ok(command(QUEUE_COMMAND.configure, (writer) => encodeConfigure(writer, name(at), settings)))
@@ -42,7 +42,7 @@ function manyQueues(count: number): TestShard {
 
 function openRegistry(): QueueRegistry {
   return new QueueRegistry({
-    level: CORRECTED_LEVEL,
+    level: LEVEL_0_2,
     isLeader: false,
     calendar: { lead: 0, doubt: 0 },
     nextId: () => 1,
@@ -73,7 +73,7 @@ test('empty queues keep their options, also on a replica that was restored from 
 })
 
 test('a queue that was empty for a long time is still paused, and still has its rate limit', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const { queues } = machine.shard.view
   queues.lead(0)
   machine.ok(configuring({ rate: 2, ratePeriodMs: 60_000, single: true }))
@@ -132,7 +132,7 @@ test('listing empty queues does not make them take more memory, and the list is 
 })
 
 test('purging or redriving a queue that does not exist creates none', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   machine.ok(command(QUEUE_COMMAND.queueDelete, (writer) => encodeDelete(writer, QUEUE, 1)))
   expect([machine.ok(purging('all')), machine.ok(redriving())]).toEqual([0, 0])
   expect(decodeQueues(machine.shard.query(bytes((writer) => encodeQueues(writer, '', 10))).slice())).toEqual([])

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { COMMAND } from '../../../../../../src/native/format/command/command.ts'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import { encodeMove, encodeSend, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import { encodeTransaction } from '../../../../../../src/native/format/command/transaction.ts'
 import { command } from '../operations.ts'
@@ -20,7 +20,7 @@ const same = { deduplication: 'ann', key: 'k', windowMs: 1000 }
 
 describe.each(['replace', 'debounce'] as const)('a message that is replaced (%s)', (mode) => {
   test('a replaced message keeps its id for `inspect` and `remove`', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     const id = machine.send('at nine', { ...same, mode })
     expect(machine.do(sending('at ten', { ...same, mode }))).toEqual([{ status: 'duplicate', revision: id }])
     const copy = machine.copy()
@@ -33,7 +33,7 @@ describe.each(['replace', 'debounce'] as const)('a message that is replaced (%s)
   })
 
   test('if a waiting message is replaced while a worker has its old content, the worker cannot acknowledge it, and the message is then the last one of its key', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     machine.send('old', { ...same, mode })
     const old = machine.hold()
     machine.send('other', { key: 'k' })
@@ -45,7 +45,7 @@ describe.each(['replace', 'debounce'] as const)('a message that is replaced (%s)
 })
 
 test('a message that is moved while its worker acknowledges it stays in the queue, at its place among those of its key', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const first = machine.send('first', { key: 'k' })
   machine.send('second', { key: 'k' })
   const held = machine.hold()
@@ -61,7 +61,7 @@ test('a message that is moved while its worker acknowledges it stays in the queu
 
 describe('a deduplication id', () => {
   test('as long as a message exists, further messages with its deduplication id are dropped, however short its `window` is', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     const id = machine.send('a', same)
     machine.pass(5000)
     expect(machine.do(sending('b', same))).toEqual([{ status: 'duplicate', revision: id }])
@@ -70,7 +70,7 @@ describe('a deduplication id', () => {
   })
 
   test('when a dead letter is redriven, further messages with its deduplication id are dropped again', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     const id = machine.send('a', same)
     machine.ok(rejecting(id))
     machine.pass(5000)
@@ -80,7 +80,7 @@ describe('a deduplication id', () => {
 })
 
 test('a transaction can send a duplicate to a full queue if the first message still exists, but not if it is done', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   machine.ok(configuring({ limit: 1 }))
   const replacing = command(COMMAND.transaction, (writer) => {
     const message = outgoing('new', { ...same, mode: 'replace' })
@@ -95,7 +95,7 @@ test('a transaction can send a duplicate to a full queue if the first message st
 
 describe('dead letters', () => {
   test('if a queue definition keeps dead letters for a shorter time, older ones are deleted, even if another definition follows', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     machine.ok(rejecting(machine.send('old')))
     machine.pass(5000)
     machine.do(configuring({ deadKeepMs: 1000 }), configuring({}))
@@ -103,7 +103,7 @@ describe('dead letters', () => {
   })
 
   test('of the messages that a full queue has dropped, it keeps at most as many dead letters as its `limit`, and failed messages do not count', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     machine.ok(configuring({ limit: 2, overflow: 'drop-oldest' }))
     for (let at = 0; at < 5; at++) machine.ok(rejecting(machine.send(`failed ${at}`)))
     for (let at = 0; at < 6; at++) machine.send(`${at}`)

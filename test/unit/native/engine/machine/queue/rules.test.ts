@@ -5,7 +5,7 @@ import { QueueTable } from '../../../../../../src/native/engine/machine/queue/qu
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { MemoryPieces } from '../../../../../../src/native/engine/machine/table/pieces.ts'
 import { COMMAND, decodeCommandReply } from '../../../../../../src/native/format/command/command.ts'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import {
   encodeMessageId,
   encodeMove,
@@ -415,7 +415,7 @@ describe('a transaction', () => {
   })
 
   test('a message that its own handler pushes out of a full queue by sending others does not become a dead letter', () => {
-    const machine = new TestShard(CORRECTED_LEVEL)
+    const machine = new TestShard(LEVEL_0_2)
     machine.ok(configuring({ limit: 2, overflow: 'drop-oldest' }))
     const id = machine.send('in')
     machine.send('next')

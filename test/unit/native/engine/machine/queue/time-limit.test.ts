@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import { configuring, QUEUE, TestShard } from './operations.ts'
 
 test('the option `attemptTimeout` of a queue is still there after a snapshot was loaded', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   machine.ok(configuring({ attemptMs: 5000 }))
   machine.send('film')
   const copy = machine.copy()
@@ -13,7 +13,5 @@ test('the option `attemptTimeout` of a queue is still there after a snapshot was
 })
 
 test('until all nodes support command level 3, a shard refuses the option `attemptTimeout`, as version 0.1.0 does', () => {
-  expect(new TestShard(CORRECTED_LEVEL - 1).do(configuring({ attemptMs: 5000 }))).toMatchObject([
-    { status: 'malformed' },
-  ])
+  expect(new TestShard(LEVEL_0_2 - 1).do(configuring({ attemptMs: 5000 }))).toMatchObject([{ status: 'malformed' }])
 })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ScheduleTable } from '../../../../../../src/native/engine/machine/schedule/schedule.ts'
-import { STRICT_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_4 } from '../../../../../../src/native/format/command/level.ts'
 import {
   encodeSchedulePlan,
   encodeScheduleSet,
@@ -27,7 +27,7 @@ const CRON: ScheduleDefinition = {
 function plan(table: ScheduleTable, now: number, seconds: readonly number[]): void {
   const [{ generation } = { generation: 0 }] = table.unplanned()
   const times = seconds.map((second) => second * SECOND)
-  giveAt(STRICT_LEVEL, table, now * SECOND, {
+  giveAt(LEVEL_0_4, table, now * SECOND, {
     kind: SCHEDULE_COMMAND.schedulePlan,
     encode: (writer) => encodeSchedulePlan(writer, NAME, generation, times),
   })
@@ -36,12 +36,12 @@ function plan(table: ScheduleTable, now: number, seconds: readonly number[]): vo
 /** Loads the snapshot of a cron that had planned the seconds 2 and 3, and has waited for a plan since second 10. */
 function loadBehind() {
   const first = new ScheduleTable(recordedServices())
-  giveAt(STRICT_LEVEL, first, SECOND, {
+  giveAt(LEVEL_0_4, first, SECOND, {
     kind: SCHEDULE_COMMAND.scheduleSet,
     encode: (writer) => encodeScheduleSet(writer, NAME, CRON),
   })
   plan(first, 1, [2, 3])
-  first.advance(10 * SECOND, STRICT_LEVEL)
+  first.advance(10 * SECOND, LEVEL_0_4)
   const services = recordedServices()
   const fired = () => services.sent.map(({ deduplicationId }) => Number(deduplicationId.slice(2)) / SECOND)
   return { table: restored(sectionsOf(first), new ScheduleTable(services)), fired }
@@ -54,13 +54,13 @@ test.each([
   const { table, fired } = loadBehind()
   expect(table.dueAt).toBe(Number.POSITIVE_INFINITY)
   plan(table, 10, seconds)
-  table.advance(10 * SECOND, STRICT_LEVEL)
+  table.advance(10 * SECOND, LEVEL_0_4)
   expect(fired()).toEqual(expected)
 })
 
 test('a cron that waited for a plan during a backup fires only once after the restoration', () => {
   const { table, fired } = loadBehind()
-  table.reopen(20 * SECOND, STRICT_LEVEL)
+  table.reopen(20 * SECOND, LEVEL_0_4)
   expect(fired()).toEqual([3])
   expect([...table.unplanned()]).toMatchObject([{ after: 20 * SECOND }])
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
 import { ScheduleTable } from '../../../../../../src/native/engine/machine/schedule/schedule.ts'
-import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import { encodeSend, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import {
   decodeScheduleStatuses,
@@ -50,7 +50,7 @@ class Scene {
 
   pass(second: number): void {
     const time = START + second * SECOND
-    if (this.table.dueAt <= time) this.table.advance(time, CORRECTED_LEVEL)
+    if (this.table.dueAt <= time) this.table.advance(time, LEVEL_0_2)
   }
 
   set(second: number, definition: ScheduleDefinition, id = 's'): void {
@@ -65,7 +65,7 @@ class Scene {
 
   #give(second: number, kind: number, encode: Parameters<typeof bytes>[0]): void {
     this.pass(second)
-    giveAt(CORRECTED_LEVEL, this.table, START + second * SECOND, { kind, encode })
+    giveAt(LEVEL_0_2, this.table, START + second * SECOND, { kind, encode })
   }
 
   /** The seconds at which the schedule `s` has fired. */
@@ -165,7 +165,7 @@ test('a schedule id is refused as malformed if the id of its messages, which has
 })
 
 test('after a schedule has created a queue by its message, the next sender is asked to set the options of the queue', () => {
-  const machine = new TestShard(CORRECTED_LEVEL)
+  const machine = new TestShard(LEVEL_0_2)
   const name = { queue: 'other', id: 's' }
   machine.ok(command(SCHEDULE_COMMAND.scheduleSet, (writer) => encodeScheduleSet(writer, name, every(1))))
   machine.pass(1500)

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
-import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../../../../src/native/format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_2, type Level } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeScheduleStatuses,
   encodeScheduleName,
@@ -17,7 +17,7 @@ import { acknowledging, configuring, QUEUE, retrying, TestShard } from '../queue
 const NAME = { queue: QUEUE, id: 's' }
 
 /** A shard with a schedule that fires every second. */
-function begin(overlap: ScheduleDefinition['overlap'], level: Level = CORRECTED_LEVEL): TestShard {
+function begin(overlap: ScheduleDefinition['overlap'], level: Level = LEVEL_0_2): TestShard {
   const machine = new TestShard(level)
   put(machine, overlap)
   return machine
@@ -95,14 +95,14 @@ test('in a full queue, a schedule with `overlap: replace` replaces its own last 
 })
 
 test('messages of a schedule do not wait for the retry of an earlier one, except while the cluster uses log entries of version 0.1.0', () => {
-  for (const level of [FIRST_LEVEL, CORRECTED_LEVEL]) {
+  for (const level of [FIRST_LEVEL, LEVEL_0_2]) {
     const machine = begin('queue', level)
     machine.pass(1000)
     const first = hold(machine)
     machine.ok(retrying(first, 5000))
     machine.pass(1000)
     const next = machine.hold()
-    expect(next?.id !== undefined).toBe(level === CORRECTED_LEVEL)
+    expect(next?.id !== undefined).toBe(level === LEVEL_0_2)
     if (next === undefined) continue
     machine.ok(acknowledging(next.id))
     machine.pass(4000)

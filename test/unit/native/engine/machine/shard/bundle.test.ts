@@ -13,7 +13,7 @@ import {
   encodeSet,
 } from '../../../../../../src/native/format/command/command.ts'
 import { INTENT_COMMAND, writePreparation } from '../../../../../../src/native/format/command/intent.ts'
-import { CORRECTED_LEVEL, LOSSLESS_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_3 } from '../../../../../../src/native/format/command/level.ts'
 import { encodeSend, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import { encodeTransaction } from '../../../../../../src/native/format/command/transaction.ts'
 import { batchOf, bytes, command, from } from '../operations.ts'
@@ -69,7 +69,7 @@ function repliesTo(machine: TestShard, bundle: Uint8Array, count: number): Comma
 
 test('a bundle gives the same replies, state and changes as its parts one by one, also if it comes twice', () => {
   const random = new SeededRandom(1)
-  const [together, alone] = [new TestShard(LOSSLESS_LEVEL), new TestShard(LOSSLESS_LEVEL)]
+  const [together, alone] = [new TestShard(LEVEL_0_3), new TestShard(LEVEL_0_3)]
   const rules = [{}, { limit: 4 }, { limit: 4, overflow: 'drop-oldest' }, { single: true }] as const
   const statuses = new Set<string>()
   for (let round = 0; round < 60; round++) {
@@ -97,7 +97,7 @@ test('a bundle gives the same replies, state and changes as its parts one by one
 })
 
 test('a shard executes no part of a malformed bundle', () => {
-  const machine = new TestShard(LOSSLESS_LEVEL)
+  const machine = new TestShard(LEVEL_0_3)
   const { revision } = machine.shard
   const whole = [bundleOf(sets(['a', 'b'])), bundleOf(sends(['a', 'b']))]
   const malformed = [
@@ -115,7 +115,7 @@ test('a shard executes no part of a malformed bundle', () => {
 })
 
 test('a shard can load its snapshot after a bundle with the highest sequence has met a held key', () => {
-  const machine = new TestShard(LOSSLESS_LEVEL)
+  const machine = new TestShard(LEVEL_0_3)
   const preparing = command(INTENT_COMMAND.prepare, (writer) => {
     writePreparation(writer, { id: 1, home: 0, waits: false, settles: false })
     const set = { map: 'm', key: 'a', value: text('a') }
@@ -128,7 +128,7 @@ test('a shard can load its snapshot after a bundle with the highest sequence has
 })
 
 test('an entry below level 4 executes no bundle, like version 0.2.0', () => {
-  expect(new TestShard(CORRECTED_LEVEL).do(bundleOf(sets(['a', 'b'])))).toMatchObject([{ status: 'unsupported' }])
+  expect(new TestShard(LEVEL_0_2).do(bundleOf(sets(['a', 'b'])))).toMatchObject([{ status: 'unsupported' }])
 })
 
 test('a node without memory refuses a bundle', () => {

@@ -7,7 +7,7 @@ import { withDate } from '../../../../../../src/native/format/command/batch.ts'
 import { COMMAND, encodeSet, sequenceAt } from '../../../../../../src/native/format/command/command.ts'
 import { INTENT_COMMAND, writePreparation } from '../../../../../../src/native/format/command/intent.ts'
 import { KEY_COMMAND, lifetimeOf } from '../../../../../../src/native/format/command/key.ts'
-import { STRICT_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_4 } from '../../../../../../src/native/format/command/level.ts'
 import { naming } from '../../../../../../src/native/format/command/predecessor.ts'
 import { encodeTransaction } from '../../../../../../src/native/format/command/transaction.ts'
 import { applyEntry, batchOf, command, from, resolving, setting } from '../operations.ts'
@@ -47,7 +47,7 @@ test('each foreseen reply equals that of the execution, and foreseeing changes n
     const sequences: number[] = []
     for (let step = 0; step < 60; step++) {
       const commands = Array.from({ length: 1 + random.below(3) }, () => anyCommand(random, sequences))
-      const entry = batchOf(TIME + 3 * step + random.below(20), commands, STRICT_LEVEL)
+      const entry = batchOf(TIME + 3 * step + random.below(20), commands, LEVEL_0_4)
       const foreseen = shard.foresee(entry)?.map((revision) => ({ status: 'ok', revision }))
       const replies = applyEntry(shard, entry)
       expect(foreseen ?? replies).toEqual(applyEntry(twin, entry))
@@ -59,11 +59,11 @@ test('each foreseen reply equals that of the execution, and foreseeing changes n
   expect(Math.min(counts.foreseen, counts.failed)).toBeGreaterThan(500)
 })
 
-const NEXT = batchOf(TIME + 1_000_000, [setting('a', 2, from(1, FIRST + 1, FIRST))], STRICT_LEVEL)
+const NEXT = batchOf(TIME + 1_000_000, [setting('a', 2, from(1, FIRST + 1, FIRST))], LEVEL_0_4)
 
 function shardAfter(...commands: Uint8Array[]): Shard {
   const shard = new Shard()
-  applyEntry(shard, batchOf(TIME, [setting('a', 1, from(1, FIRST, FIRST)), ...commands], STRICT_LEVEL))
+  applyEntry(shard, batchOf(TIME, [setting('a', 1, from(1, FIRST, FIRST)), ...commands], LEVEL_0_4))
   return shard
 }
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
 import { Partition } from '../../../../../../src/native/engine/machine/topic/partition.ts'
-import { LOSSLESS_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_3 } from '../../../../../../src/native/format/command/level.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 const RULES = { partitions: 1, keepMs: NEVER, keepBytes: NEVER, keepCount: NEVER, compact: false }
@@ -13,7 +13,7 @@ test('offsets before the origin of a partition, or in the gap of a restoration, 
   partition.begin({ offset: 100, time: 1 })
   for (const time of [1, 2, 3]) partition.publish(time, '', CONTENT)
   partition.dropBefore(103)
-  partition.skip(1000, LOSSLESS_LEVEL)
+  partition.skip(1000, LEVEL_0_3)
   expect(partition.droppedFrom(0)).toEqual({ count: 3, next: 1103 })
   const head = new ByteWriter()
   partition.encodeHead(head)

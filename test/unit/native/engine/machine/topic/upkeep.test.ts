@@ -9,7 +9,7 @@ import {
   encodeHead,
 } from '../../../../../../src/native/format/command/command.ts'
 import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../../../../../src/native/format/command/lease.ts'
-import { CORRECTED_LEVEL, STANDBY_LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_5 } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeGroupState,
   encodeCommit,
@@ -32,7 +32,7 @@ const RULES = { partitions: 1, keepMs: 1000, keepBytes: NO_LIMIT, keepCount: NO_
 /** A shard with a batch every hour, which executes what is due. */
 class World {
   shard = new Shard()
-  level = CORRECTED_LEVEL
+  level = LEVEL_0_2
   #time = 1
 
   run(kind: number, encode: (writer: ByteWriter) => void, level = this.level): string | number {
@@ -174,8 +174,8 @@ describe('a shard', () => {
   })
 
   test.each([
-    [STANDBY_LEVEL - 1, [1, 1, 1, 1]],
-    [STANDBY_LEVEL, [undefined, 1, undefined, 1]],
+    [LEVEL_0_5 - 1, [1, 1, 1, 1]],
+    [LEVEL_0_5, [undefined, 1, undefined, 1]],
   ])('only from level 6 on, a consumer group is gone when its time is over (level %i)', (level, offsets) => {
     const world = Object.assign(new World(), { level })
     world.visit('brief', 1, 60_000)
