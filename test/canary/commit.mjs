@@ -30,6 +30,22 @@ export const COMMIT = [
     options: ACCOUNTS,
   },
   {
+    name: 'give an answer the moment of its read although entries were committed since',
+    file: 'native/engine/cluster/group/shard-replica.js',
+    find: 'const isOfMoment = mark?.commit === this.#ports.core.commit;',
+    replace: 'const isOfMoment = mark !== undefined;',
+    seeds: 60,
+    options: ACCOUNTS,
+  },
+  {
+    name: 'decide for a distant client although a participant has a conflict',
+    file: 'native/engine/cluster/node/serve/coordinator.js',
+    find: 'hasFailed = outcome !== STATUS.ok;',
+    replace: 'hasFailed = outcome !== STATUS.ok && outcome !== STATUS.conflict;',
+    seeds: 60,
+    options: ACCOUNTS,
+  },
+  {
     name: 'decide in a home whose keys another transaction holds',
     file: INTENTS,
     find: 'if (this.#mayDecide(decided, task))',

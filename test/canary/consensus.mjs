@@ -87,6 +87,22 @@ export const CONSENSUS = [
     seeds: 200,
   },
   {
+    name: 'take one follower for a witness of any number of voters',
+    file: 'native/engine/protocol/raft/raft.js',
+    find: 'const isMajority = incoming.includes(witness) && majorityOf(incoming.length) <= 2;',
+    replace: 'const isMajority = true;',
+    seeds: 400,
+    options: ['--nodes', '5', '--shards', '1', '--faults', 'partition'],
+  },
+  {
+    name: 'answer a read with a witness before an entry of the own term is committed',
+    file: 'native/engine/protocol/raft/raft.js',
+    find: 'return isMajority && term === this.term ? this.#settledCommit : undefined;',
+    replace: 'return isMajority && term === this.term ? this.commit : undefined;',
+    seeds: 200,
+    options: ['--nodes', '3'],
+  },
+  {
     name: 'answer reads without waiting for their shared round',
     file: 'native/engine/cluster/node/contact/read-rounds.js',
     find: 'else if (missing === 0)',

@@ -231,10 +231,7 @@ export class InlineEngine implements Engine {
     backups?.start(this.#node, meters, (error) => this.#yieldPlace(error))
     network.start({ ...identity, start: identity.starts.at(-1) })
     this.#alive = setInterval(() => {}, 2 ** 30)
-    this.#stopMeasuring = measureThread(meters, 'engine', (delayMs) => {
-      this.#loop.beat(delayMs)
-      measuredNetwork.probe()
-    })
+    this.#stopMeasuring = measureThread(meters, 'engine', (delayMs) => this.#loop.beat(delayMs))
   }
 
   get failed(): AbortSignal {

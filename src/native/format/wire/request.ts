@@ -21,7 +21,7 @@ export const FRAME = {
   readiness: 21,
   /** Items about programs: `[to u32, item blob] …`; see `native/format/wire/program.ts`. */
   programs: 22,
-  /** Measures the time to another node and back; see `platform/network/metered-network.ts`. */
+  /** Measures a round trip for a version before 0.5.0: whether it is the reply (u8), and the asker's time (f64). */
   echo: 23,
   /** The groups that the sender leads: `[group u32, term u53] …`. */
   leaders: 24,
