@@ -8,7 +8,7 @@ import type { Millis, TimePorts } from '../../../../base/time.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
 import { readNamed } from '../../../format/command/batch.ts'
 import { REPLY } from '../../../format/wire/request.ts'
-import type { LogDevice, Readable, StoredSnapshot } from '../../host/log-device.ts'
+import type { EntryRange, LogDevice, Readable, StoredSnapshot } from '../../host/log-device.ts'
 import type { Restoration } from '../../machine/machine.ts'
 import type { ShardSet } from '../../machine/shard/shard-set.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
@@ -72,6 +72,7 @@ const APPLY_EXPIRED = 256
 const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 2, APPLY_ENTRIES / 4]
 /** How long after its proposal a leader may execute an entry before it counts as too slow. */
 const TIMELY_MS: Millis = 3000
+const NO_ENTRIES: readonly Entry[] = []
 
 export class Execution {
   readonly #ports: ExecutionPorts
@@ -93,6 +94,8 @@ export class Execution {
   #begunAt: Millis = 0
   /** Whether this replica has executed the last one of its own proposals in time. */
   isTimely = true
+  /** The entries that this leader has appended last. It need not read them back from its log. */
+  proposed: readonly Entry[] = NO_ENTRIES
   /** The index of the entry after whose execution `#task` runs; -1 if there is no such task. */
   #awaited: LogIndex = -1
   #task: () => void = () => {}
@@ -133,13 +136,13 @@ export class Execution {
 
   /** Uses a leader's wait for its followers to find the replies to the next entry, if the own disk has it. See decision 95. */
   foresee(persisted: LogIndex): void {
-    const { id, log, core } = this.#ports
+    const { core } = this.#ports
     const index = this.#applied.index + 1
     if (core.role !== 'leader' || index !== persisted || index <= core.commit) return
     const waiters = this.#first.proposals.waitersOf(index)
     if (waiters?.term !== core.term || waiters.stages !== undefined) return
     this.#ports.containment.run(() => {
-      const [entry] = log.entries(id, { from: index, until: index + 1, bytes: 0 })
+      const [entry] = this.#entries({ from: index, until: index + 1, bytes: 0 })
       const revisions = entry && this.#first.machine.foresee(entry.payload)
       this.#foreseen = revisions && { waiters, revisions }
     })
@@ -210,13 +213,14 @@ export class Execution {
   }
 
   readonly #executeSome = (): void => {
-    const { id, log, containment, clock, meters } = this.#ports
+    const { containment, clock, meters } = this.#ports
     const { machine } = this.#first
     if (this.#applied.index < this.#committed) {
       const isReplay = this.#joinedAt.index - this.#applied.index > LAZY_ENTRIES
       const last = Math.min(this.#committed, this.#applied.index + (isReplay ? REPLAY_ENTRIES : APPLY_ENTRIES))
       const range = { from: this.#applied.index + 1, until: last + 1, bytes: APPLY_BYTES }
-      const entries = log.entries(id, range)
+      const entries = this.#entries(range)
+      if (entries === this.proposed) this.proposed = NO_ENTRIES
       this.#begunAt = clock.now()
       const { overdueMs } = machine
       const expired = this.#expiredKeys
@@ -235,6 +239,13 @@ export class Execution {
       this.execute()
       this.#ports.touch()
     })
+  }
+
+  #entries(range: EntryRange): readonly Entry[] {
+    const { id, log, core } = this.#ports
+    const first = this.proposed.length === 1 ? this.proposed[0] : undefined
+    const isOwn = first?.index === range.from && first.term === core.term
+    return isOwn && range.until === range.from + 1 ? this.proposed : log.entries(id, range)
   }
 
   get #expiredKeys(): number {

@@ -442,8 +442,10 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
 
   stage(write: RaftWrite): void {
     this.sent()
-    if (write.type === 'entries' && this.core.role === 'leader') this.#unstaged = write
-    else this.#ports.log.stage(this.id, write)
+    if (write.type === 'entries' && this.core.role === 'leader') {
+      this.#unstaged = write
+      this.#execution.proposed = write.entries
+    } else this.#ports.log.stage(this.id, write)
   }
 
   sent(): void {
