@@ -125,6 +125,7 @@ export class NodeRouter implements NodePart {
     if (source === undefined) {
       source = new Source(true, (view) => this.#parts.transport.sendForApplications(from, view), this.#dirty)
       this.#peers.set(from, source)
+      this.#markLagging()
     }
     this.#serve(source, frame, from)
   }
@@ -523,7 +524,8 @@ export class NodeRouter implements NodePart {
     }
     this.#intents.note(source, request)
     const node = source.isPeer ? this.#parts.leaders.relayFor(group) : this.#parts.leaders.nodeFor(group)
-    if (node !== undefined) {
+    // The leader would take a worker behind a jammed link for one of this node, and its messages would be stuck.
+    if (node !== undefined && !(source.isLate && request.operation === OPERATION.consume)) {
       const mayWitness = own !== undefined && this.#parts.groups.level >= LEVEL_0_5
       const sent = mayWitness ? witnessed(request, own, node, this.#witnessWriter) : request
       this.#forwards.forward(source, sent, node, this.#parts.leaders.leaderOf(group))
