@@ -8,6 +8,7 @@ import type { Millis, TimePorts } from '../../../../base/time.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
 import { readNamed } from '../../../format/command/batch.ts'
 import { REPLY } from '../../../format/wire/request.ts'
+import type { EntryRange } from '../../host/log/entries.ts'
 import type { LogDevice, Readable, StoredSnapshot } from '../../host/log-device.ts'
 import type { Restoration } from '../../machine/machine.ts'
 import type { ShardSet } from '../../machine/shard/shard-set.ts'
@@ -244,7 +245,7 @@ export class Execution {
   #entries(range: EntryRange): readonly Entry[] {
     const { id, log, core } = this.#ports
     const first = this.proposed.length === 1 ? this.proposed[0] : undefined
-    const isOwn = first?.index === range.from && first.term === core.term
+    const isOwn = first !== undefined && first.index === range.from && first.term === core.term
     return isOwn && range.until === range.from + 1 ? this.proposed : log.entries(id, range)
   }
 
