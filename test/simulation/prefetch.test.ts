@@ -39,7 +39,7 @@ async function waitsOf(queue: Awaited<ReturnType<typeof filled>>, effect: (conte
   )
   await scene.until(scene.now + 60_000, () => values.length === JOBS.length)
   await scene.settled(worker.drain())
-  expect(values.toSorted()).toEqual(JOBS)
+  expect(values.toSorted((one, other) => one - other)).toEqual(JOBS)
   expect(await scene.settled(queue.stats())).toMatchObject({ waiting: 0, leased: 0, dead: 0 })
   return starts.filter((start, at) => start - (starts[at - 1] ?? start) >= ROUND_TRIP_MS).length
 }
@@ -69,4 +69,22 @@ test('a message that has lost a worker commits before the next handler begins, w
   scene.cluster.abandon(doomed.computer)
   await scene.pass(35_000)
   expect(await waitsOf(queue, () => {})).toBe(4)
+})
+
+test('a worker that closes first ends the commits of its finished handlers', async () => {
+  const queue = await filled()
+  const values: number[] = []
+  let closed: Promise<void> | undefined
+  const worker = queue.work(
+    ({ value }, { emit }) => {
+      emit(next, value)
+      if (values.push(value) === JOBS.length) closed = worker.close()
+    },
+    { prefetch: 10 },
+  )
+  await scene.until(scene.now + 60_000, () => closed !== undefined)
+  await scene.settled(Promise.resolve(closed))
+  await scene.pass(1000)
+  const { waiting, leased } = await scene.settled(queue.stats())
+  expect(waiting + leased).toBeLessThanOrEqual(1)
 })

@@ -60,7 +60,7 @@ describe.each(SIDES)('on the %s', (side) => {
       context.result(1)
     })
     // A program compares its clock with that of the engine before its first entity.
-    await scene.settled(Promise.all([...'abcdefgh'].map((id) => troupe().entity(cart, id).add())))
+    await scene.settled(Promise.all('abcdefgh'.split('').map((id) => troupe().entity(cart, id).add())))
     await scene.pass(1000)
   })
 
@@ -104,7 +104,7 @@ describe.each(SIDES)('on the %s', (side) => {
   row('the next call of an entity', { leader: 3, follower: 3 }, (id) => troupe().entity(cart, id).add())
 
   row('a workflow of three steps', { leader: 7, follower: 8 }, async (id) =>
-    (await troupe().workflow(order).start(1, { id })).result(),
+    (await troupe().workflow(order).start(undefined, { id })).result(),
   )
 
   test('one handler with `prefetch: 100` takes at least 150 jobs a second', async () => {

@@ -106,7 +106,7 @@ test('the followers replace a slow leader whose handovers fail', async () => {
   expect(leaders()).not.toContain(slow)
 })
 
-test('a message waits for a busy worker while the only idle one is behind a jammed link, and no longer', async () => {
+test('a message waits for a busy worker while the only idle one is behind a jammed link, but only for 3 s', async () => {
   const hub = await begin({ shards: 1 })
   const [far] = others(hub)
   const jobs = defineQueue<number>('jobs')
@@ -122,10 +122,9 @@ test('a message waits for a busy worker while the only idle one is behind a jamm
   setRoundTrip(far, 1500)
   await scene.pass(8000)
   await scene.settled(queue.send(1))
-  await scene.pass(5000)
+  await scene.pass(2900)
   expect(handled).toEqual([])
-  setRoundTrip(far, 0)
-  await scene.pass(5000)
+  await scene.pass(2000)
   expect(handled).toEqual([1])
 })
 

@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, defineQueue, type Troupe } from '../../src/entry/index.ts'
+import { defineMap, defineQueue, type Transaction, type Troupe } from '../../src/entry/index.ts'
 import { Link } from '../../src/native/client/route/link.ts'
 import { OPERATION } from '../../src/native/format/wire/request.ts'
 import { Scene, type SceneOptions } from './scene.ts'
@@ -84,6 +84,34 @@ test('a commit whose answer is lost takes effect once, and leaves no intent behi
   }
   expect(sent()).toContain(OPERATION.commit)
 })
+
+test.each(['aborts', 'ends after a conflict'])(
+  'the keys of a commit are free at once if its program %s',
+  async (how) => {
+    const scene = await begin({ delayMs: 20 })
+    const { troupe } = scene.application([scene.leader])
+    for (const changed of KEYS) {
+      const program = scene.application([scene.followers[0] as NodeId])
+      const end = new AbortController()
+      let hasRun = false
+      const use = async (t: Transaction): Promise<void> => {
+        await Promise.all(KEYS.map((key) => t.get(accounts, key)))
+        if (how !== 'aborts') await troupe.map(accounts).set(changed, 7)
+        for (const key of KEYS) t.set(accounts, key, 1)
+        hasRun = true
+      }
+      program.troupe.transaction(use, { signal: end.signal }).catch(() => {})
+      await scene.until(scene.now + 5000, () => hasRun)
+      await scene.pass(15)
+      if (how === 'aborts') end.abort()
+      else scene.cluster.abandon(program.computer)
+      await scene.pass(300)
+      const began = scene.now
+      await scene.settled(readAll(troupe))
+      expect(scene.now - began).toBeLessThan(500)
+    }
+  },
+)
 
 test('programs on both followers lose no update of the same keys', async () => {
   const scene = await begin({ delayMs: 5 })

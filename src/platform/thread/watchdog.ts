@@ -33,6 +33,8 @@ const MOST_FRAMES = 200
 /** Fake timers that a test installs later do not replace this copy. */
 const processNanos = hrtime.bigint.bind(hrtime)
 const signs = new Int32Array(new SharedArrayBuffer(16))
+/** Set once this thread is watched. */
+let reviewExemption: (() => void) | undefined
 let isWatching = false
 /** The logs of the open programs that have handlers. */
 const programs = new Set<ProcessLog>()
@@ -45,6 +47,7 @@ const programs = new Set<ProcessLog>()
  */
 export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
   programs.add(log)
+  reviewExemption?.()
   // Only the main thread can be inspected. Another copy of the package may watch it already.
   if (!isMainThread || isWatching || Symbol.for(TELL_RUNNING) in globalThis) return
   isWatching = true
@@ -66,6 +69,9 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
     Atomics.store(signs, SIGN.isExempt, 1)
     Atomics.wait(signs, SIGN.isAsking, 1, LAST_QUESTION_MS)
   })
+  // Do not report while a debugger stops the event loop on purpose, or without an open program, which could be harmed.
+  reviewExemption = () =>
+    void Atomics.store(signs, SIGN.isExempt, Number(inspector?.url() !== undefined || programs.size === 0))
   let use = performance.eventLoopUtilization()
   const beat = (): void => {
     const before = use
@@ -75,10 +81,7 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
     setTimeout(beat, pause).unref()
     Atomics.store(signs, SIGN.dueAt, isIdle ? processMs() + pause : processMs())
     Atomics.add(signs, SIGN.beats, 1)
-    // Do not report while a debugger stops the event loop on purpose, or without an open program, which could be
-    // harmed.
-    const isExempt = inspector?.url() !== undefined || programs.size === 0
-    Atomics.store(signs, SIGN.isExempt, isExempt ? 1 : 0)
+    reviewExemption?.()
   }
   beat()
 }

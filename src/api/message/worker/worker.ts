@@ -8,7 +8,7 @@ import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { isSameError } from '../../../call/caller-stack.ts'
-import { pauseUnlessAborted } from '../../../call/pause.ts'
+import { pause, pauseUnlessAborted } from '../../../call/pause.ts'
 import { isTransient } from '../../../call/retry.ts'
 import type { Delivery, NamedQueue } from '../../../contract/contract.ts'
 import { SUSPECT_LOSSES } from '../../../contract/convention/message.ts'
@@ -230,11 +230,14 @@ export class QueueWorker<Value, Input> implements Worker {
     this.#surplus?.cancel()
     this.#takeUnbegun()
     const tentative = [...this.#running].filter((run) => run.isTentative)
+    const trailing = trailingOf([...this.#running].filter((run) => !run.isTentative))
     for (const run of this.#running) {
       run.end(this.#ending.signal.reason)
       run.turn?.end()
     }
     this.#idle?.()
+    // The handlers of these commits have ended, and would run again if the consumer gave their messages back.
+    if (trailing !== undefined) await Promise.race([trailing, pause(this.#parts, TENTATIVE_MS)])
     // The consumer no longer holds these messages. The engine refuses those whose transactions have committed.
     if (tentative.length > 0)
       await Promise.allSettled(tentative.map(({ delivered }) => delivered.release({ timeout: TENTATIVE_MS })))

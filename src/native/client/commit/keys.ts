@@ -4,6 +4,7 @@ import { appendTo } from '../../../base/collection/lists.ts'
 import { storedKey } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'
 import type { Effect, Expectation, Place, RangeExpectation, Written } from '../../../contract/contract.ts'
+import { STATUS } from '../../format/command/command.ts'
 import { KEY_COMMAND } from '../../format/command/key.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { type Participant, writeParticipants } from '../../format/wire/commit.ts'
@@ -12,6 +13,7 @@ import { answeringVerb, TRANSACTION } from '../route/body.ts'
 import type { Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, expectPart } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
+import { grantOf } from './requests.ts'
 
 export type KeyEffect = ChangeEffect | Expectation
 
@@ -29,7 +31,12 @@ export function delegatedWrite(participants: readonly Participant[]): Verb<Writt
     writeParticipants(writer, operation.isExposed ? [] : participants)
     WRITE.encode(writer, operation)
   }
-  return { ...WRITE, operation: OPERATION.commit, encode }
+  const decode: Verb<Written>['decode'] = (bytes, operation) => {
+    // A participant has more reasons to be full than a home.
+    if (bytes[0] === STATUS.full) grantOf(bytes)
+    return WRITE.decode(bytes, operation)
+  }
+  return { ...WRITE, operation: OPERATION.commit, encode, decode }
 }
 
 /** Whether one of the parts gives a key a lifetime. */

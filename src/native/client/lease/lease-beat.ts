@@ -23,7 +23,8 @@ export class LeaseBeat {
 
   #plan(): Millis {
     const { clock, scheduler } = this.#router
-    const at = nextBeat(clock, LEASE_BEAT_MS)
+    // A longer pause, as after a step of the wall clock, would leave less time for the answer.
+    const at = Math.min(nextBeat(clock, LEASE_BEAT_MS), clock.now() + LEASE_BEAT_MS + 2)
     this.#timer = scheduler.at(at, () => this.#beat())
     return at
   }

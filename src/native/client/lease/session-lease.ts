@@ -211,6 +211,13 @@ export class SessionLease implements Subscriber {
     if (this.#isEnded || this.lost.aborted) return
     SessionLease.renew(this.#router, this.shard, [this])
     if (this.beat === undefined) this.#keepLater()
+    else this.#watchEnd()
+  }
+
+  /** Announces the loss on time, although nobody reads `lost`. The next beat cancels this timer. */
+  #watchEnd(): void {
+    if (!this.#isEnded && !this.lost.aborted)
+      this.#timer = this.#router.scheduler.at(this.#validUntil, () => this.#watchEnd())
   }
 
   /** Whether a keep-alive cannot wait for the next beat. A lease that may run out before that sets its own timer. */
@@ -218,7 +225,7 @@ export class SessionLease implements Subscriber {
     if (this.lost.aborted) return false
     this.#timer?.cancel()
     this.#timer = undefined
-    if (this.#hasRunOut(nextBeat)) this.#timer = this.#router.scheduler.at(this.#validUntil, () => void this.lost)
+    if (this.#hasRunOut(nextBeat)) this.#watchEnd()
     return this.#sentAt + this.ttl / 3 < nextBeat
   }
 

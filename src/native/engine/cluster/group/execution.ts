@@ -73,7 +73,7 @@ const APPLY_EXPIRED = 256
 const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 2, APPLY_ENTRIES / 4]
 /** How long after its proposal a leader may execute an entry before it counts as too slow. */
 const TIMELY_MS: Millis = 3000
-const NO_ENTRIES: readonly Entry[] = []
+const NO_ENTRIES: readonly Entry[] = Object.freeze([])
 
 export class Execution {
   readonly #ports: ExecutionPorts

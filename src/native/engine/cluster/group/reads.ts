@@ -16,8 +16,8 @@ export interface Read {
   readonly shard: number
   readonly bytes: Uint8Array
   /** Whether the client asks for the moment of the answer. */
-  readonly wantsMark: boolean
-  mark: Mark | undefined
+  readonly wantsMark?: boolean
+  mark?: Mark | undefined
 }
 
 /** The commit index of a group at a moment after which a majority has confirmed its leader. */

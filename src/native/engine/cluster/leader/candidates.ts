@@ -4,7 +4,7 @@
  * long before its lease ends.
  */
 
-import { type Millis, nextBeat, type TimePorts, type Timer } from '../../../../base/time.ts'
+import { type Millis, type TimePorts, type Timer, untilBeat } from '../../../../base/time.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
 import { encodeLeaseRemaining, GRANT_MAP, LEASE_COMMAND, LOCK_MAP } from '../../../format/command/lease.ts'
 import type { LeaseView } from '../../machine/table/leader-view.ts'
@@ -37,7 +37,7 @@ export class Candidates {
 
   /** Call this when log entries were applied, and when this replica begins to lead. */
   advance(): void {
-    if (this.#timer === undefined && this.#ports.leases().hasWaiters && this.#ports.isActive()) this.#reviewLater()
+    if (this.#timer === undefined && this.#ports.leases().hasWaiters && this.#ports.isActive()) this.#reviewLater(false)
   }
 
   stepDown(): void {
@@ -46,12 +46,16 @@ export class Candidates {
     this.#absent = new Set()
   }
 
-  #reviewLater(): void {
+  /** @param mayMove whether the review may move to a beat, because no candidate needs the whole pause */
+  #reviewLater(mayMove: boolean): void {
     const { clock, scheduler } = this.#ports
-    this.#timer = scheduler.at(this.#absent.size > 0 ? clock.now() + REVIEW_MS : nextBeat(clock, REVIEW_MS), () => {
-      this.#timer = undefined
-      if (this.#ports.isActive()) this.#review()
-    })
+    this.#timer = scheduler.at(
+      clock.now() + (mayMove ? Math.min(REVIEW_MS + 2, untilBeat(clock.wallTime(), REVIEW_MS)) : REVIEW_MS),
+      () => {
+        this.#timer = undefined
+        if (this.#ports.isActive()) this.#review()
+      },
+    )
   }
 
   #review(): void {
@@ -68,6 +72,6 @@ export class Candidates {
       const command = anonymousCommand(LEASE_COMMAND.leaseRemaining, (writer) => encodeLeaseRemaining(writer, ended))
       this.#ports.propose(NOBODY, 0, command)
     }
-    if (this.#ports.leases().hasWaiters) this.#reviewLater()
+    if (this.#ports.leases().hasWaiters) this.#reviewLater(absent.size === 0)
   }
 }

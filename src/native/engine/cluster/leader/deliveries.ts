@@ -5,7 +5,7 @@ import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { lossRecord, SUSPECT_LOSSES } from '../../../../contract/convention/message.ts'
 import type { ConsumerStatus } from '../../../../contract/model/status.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import {
   ANONYMOUS,
   anonymousCommand,
@@ -55,6 +55,9 @@ const EXPIRE_RETRY_MS: Millis = 100
 /** How long a consumer whose connection is lost may take to return for the messages that it works on. */
 const RETURN_MS: Millis = 1000
 const CONSUMERS_LIMIT = 10_000
+
+/** How long messages wait for a consumer that is not behind a jammed link. It may be busy for long, or drain. */
+const PATIENCE_MICROS: LeaderMicros = 3_000_000
 
 /** Invariant: a message is held in the machine's view exactly while there is a lease for it. */
 export class Deliveries {
@@ -441,6 +444,7 @@ export class Deliveries {
     this.#keepForAwaited()
     const view = this.#ports.queues()
     const now = this.#ports.time.now()
+    rotation.isImpatient = now >= rotation.patientUntil
     let consumer = rotation.next()
     for (; consumer !== undefined; consumer = rotation.next()) {
       const message = view.hold(rotation.queue, now, consumer.reportsStarts)
@@ -453,7 +457,10 @@ export class Deliveries {
       if (isNews && view.isReady(rotation.queue, now)) rotation.wait(priority)
     }
     for (const consumer of rotation.consumers) consumer.flush()
-    rotation.opening.set(rotation.wantsMore ? view.nextAt(rotation.queue, now) : Number.POSITIVE_INFINITY)
+    const isStuck = consumer === undefined && rotation.hasLate && view.isReady(rotation.queue, now)
+    rotation.patientUntil = isStuck ? Math.min(rotation.patientUntil, now + PATIENCE_MICROS) : NEVER
+    const retryAt = rotation.isImpatient ? NEVER : rotation.patientUntil
+    rotation.opening.set(Math.min(retryAt, rotation.wantsMore ? view.nextAt(rotation.queue, now) : NEVER))
   }
 
   /** Whether a consumer may still claim a message of this queue that an earlier leader has delivered. */
@@ -702,6 +709,9 @@ class Rotation {
   priority = 0
   /** The timer that fires when the queue's rate limit allows the next message. */
   readonly opening: DueTimer
+  /** When the messages that wait for a prompt consumer go to a late one after all, and whether that time has come. */
+  patientUntil: LeaderMicros = NEVER
+  isImpatient = false
   #turn = 0
 
   /** @param opened called when the queue's rate limit allows the next message */
@@ -729,9 +739,14 @@ class Rotation {
     return this.consumers.some((consumer) => this.#takes(consumer) && !consumer.creditWindow.isWaiting(consumer))
   }
 
-  /** A message would be stuck behind a jammed or silent node, so it waits for any other consumer. */
+  get hasLate(): boolean {
+    return this.consumers.some(({ source }) => source.isLate)
+  }
+
+  /** A message would be stuck behind a jammed or silent node, so it first waits for any other consumer. */
   #takes({ isSilent, source }: Consumer): boolean {
-    return !isSilent && !(source.isLate && this.consumers.some((other) => !other.isSilent && !other.source.isLate))
+    if (isSilent || !source.isLate || this.isImpatient) return !isSilent
+    return this.consumers.every((other) => other.isSilent || other.source.isLate)
   }
 
   /** Lists the consumers as waiting, so that they get messages when they have room again. */

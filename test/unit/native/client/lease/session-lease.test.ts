@@ -15,7 +15,7 @@ import { VirtualTime } from '../world.ts'
 function routerOf(time: VirtualTime, delay: Millis, exists = true): Router {
   const submit = (_: unknown, { timeout = Number.POSITIVE_INFINITY }: { timeout?: Millis }): Promise<unknown> =>
     new Promise((resolve, reject) => {
-      if (delay <= timeout) time.at(time.now() + delay, () => resolve(exists))
+      if (delay <= timeout) time.at(time.now() + delay, () => resolve({ includes: () => !exists }))
       else time.at(time.now() + timeout, () => reject(new Error('too late')))
     })
   const ports = { bodies: new Bodies(), clock: time, scheduler: time, random: new SeededRandom(1) }
@@ -63,6 +63,19 @@ describe('a session lease', () => {
     await time.advance(2)
     expect(lost.aborted).toBe(true)
   })
+
+  test.each([0, 100, 200, 300])(
+    'a lease whose grant was slow announces its loss on time, in phase %i of the beat',
+    async (phase) => {
+      const time = new VirtualTime()
+      await time.advance(phase)
+      const router = routerOf(time, 800)
+      const { lost } = Object.assign(SessionLease.begin(router, 0, 1000, {}).lease, { beat: new LeaseBeat(router) })
+      vi.spyOn(router, 'ask').mockImplementation(() => new Promise(() => {}))
+      await time.advance(940)
+      expect(lost.aborted).toBe(true)
+    },
+  )
 
   test('a process that gets no replies considers its lease lost before the cluster gives the lock to others', async () => {
     const time = new VirtualTime()

@@ -393,9 +393,7 @@ export class NodeRouter implements NodePart {
         this.#collectors.open(source, request)
         break
       case OPERATION.topology:
-        this.review()
-        this.#subscribers.set(source, request.id)
-        source.reply(request.id, REPLY.topology, topologyOf(this.#parts, this.#collectors.isWaiting, this.#trouble))
+        this.#subscribe(source, request)
         break
       case OPERATION.ping:
         source.reply(request.id, REPLY.answered, NO_BYTES)
@@ -416,6 +414,12 @@ export class NodeRouter implements NodePart {
         if (!this.#parts.leaderless.answer(source, request))
           source.reply(request.id, REPLY.refused, unknownOperation(request.operation))
     }
+  }
+
+  #subscribe(source: Source, { id }: Request): void {
+    this.review()
+    this.#subscribers.set(source, id)
+    source.reply(id, REPLY.topology, topologyOf(this.#parts, this.#collectors.isWaiting, this.#trouble))
   }
 
   #changeMembers(source: Source, request: Request): void {

@@ -15,7 +15,7 @@ test('the reads that wait on a node may take a limited number of bytes together,
   let taken = 0
   while (reads.add(read(taken, MEBIBYTE))) taken++
   expect(taken).toBe(WAITING_READ_BYTES / MEBIBYTE)
-  reads.take(1)
+  reads.take(1, 0, () => 1)
   expect(reads.add(read(100, 0))).toBe(false)
   reads.indexed(1, 7)
   const answered: number[] = []
@@ -23,7 +23,7 @@ test('the reads that wait on a node may take a limited number of bytes together,
   expect(answered).toHaveLength(taken)
   expect(reads.add(read(101, WAITING_READ_BYTES))).toBe(true)
   expect(reads.add(read(102, 0))).toBe(false)
-  reads.take(2)
+  reads.take(2, 0, () => 1)
   expect(reads.refused(2)?.map(({ id }) => id)).toEqual([101])
   expect(reads.add(read(103, 0))).toBe(true)
 })
