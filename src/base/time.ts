@@ -51,12 +51,14 @@ export function detached<Result>(scheduler: Scheduler, task: () => Result): Resu
 }
 
 /**
- * Returns the time from `wallTime` to the next *beat*: a multiple of the period in calendar time, at least half a period
- * away. Regular work that waits for beats shares its wake-ups, also with other threads and nodes (decision 125).
+ * Returns the time from `wallTime` to the next *beat*: a multiple of the period in calendar time. Regular work that waits for
+ * beats shares its wake-ups, also with other threads and nodes (decision 125).
+ *
+ * @param leastMs a nearer beat is skipped, because the timer of that beat may have fired early
  */
-export function untilBeat(wallTime: WallMillis, periodMs: Millis): Millis {
+export function untilBeat(wallTime: WallMillis, periodMs: Millis, leastMs: Millis = periodMs / 32): Millis {
   const rest = periodMs - (wallTime % periodMs)
-  return rest < periodMs / 2 ? rest + periodMs : rest
+  return rest < leastMs ? rest + periodMs : rest
 }
 
 /** Returns the monotonic time of the next beat; see {@link untilBeat}. */

@@ -77,7 +77,7 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
     const before = use
     use = performance.eventLoopUtilization()
     const isIdle = performance.eventLoopUtilization(use, before).utilization < IDLE_SHARE
-    const pause = isIdle ? Math.min(untilBeat(Date.now(), IDLE_BEAT_MS), IDLE_BEAT_MS + 2) : BEAT_MS
+    const pause = isIdle ? untilBeat(Date.now(), IDLE_BEAT_MS) : BEAT_MS
     setTimeout(beat, pause).unref()
     Atomics.store(signs, SIGN.dueAt, isIdle ? processMs() + pause : processMs())
     Atomics.add(signs, SIGN.beats, 1)

@@ -8,7 +8,7 @@ import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { isSameError } from '../../../call/caller-stack.ts'
-import { pause, pauseUnlessAborted } from '../../../call/pause.ts'
+import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { isTransient } from '../../../call/retry.ts'
 import type { Delivery, NamedQueue } from '../../../contract/contract.ts'
 import { SUSPECT_LOSSES } from '../../../contract/convention/message.ts'
@@ -98,7 +98,6 @@ export class QueueWorker<Value, Input> implements Worker {
   #renewalAt: Millis = Number.POSITIVE_INFINITY
   #idle: (() => void) | undefined
   #drained: Promise<DrainResult> | undefined
-  #finished = 0
   #released = 0
   #hasFailed = false
   #hasWarnedOfHold = false
@@ -200,7 +199,8 @@ export class QueueWorker<Value, Input> implements Worker {
   async #drain(timeout: Millis): Promise<DrainResult> {
     this.#draining.abort()
     this.#intake.abort()
-    this.#finished = 0
+    // A handler whose commit trails has ended before the drain.
+    const handling = new Set([...this.#running].filter((run) => run.trailing === undefined || run.isTentative))
     this.#released = 0
     const ends: Promise<void>[] = this.#takeUnbegun().map(({ delivered }) => this.#release(delivered))
     if (this.#running.size > 0) {
@@ -210,7 +210,8 @@ export class QueueWorker<Value, Input> implements Worker {
       ends.push(idle)
     }
     if (ends.length > 0) await waitAtMost(this.#parts, timeout, Promise.all(ends))
-    const result = { finished: this.#finished, released: this.#released, abandoned: this.#running.size }
+    const abandoned = [...this.#running].filter((run) => handling.has(run)).length
+    const result = { finished: handling.size - abandoned, released: this.#released, abandoned }
     await this.close()
     return result
   }
@@ -237,7 +238,7 @@ export class QueueWorker<Value, Input> implements Worker {
     }
     this.#idle?.()
     // The handlers of these commits have ended, and would run again if the consumer gave their messages back.
-    if (trailing !== undefined) await Promise.race([trailing, pause(this.#parts, TENTATIVE_MS)])
+    if (trailing !== undefined && this.#drained === undefined) await waitAtMost(this.#parts, TENTATIVE_MS, trailing)
     // The consumer no longer holds these messages. The engine refuses those whose transactions have committed.
     if (tentative.length > 0)
       await Promise.allSettled(tentative.map(({ delivered }) => delivered.release({ timeout: TENTATIVE_MS })))
@@ -416,7 +417,6 @@ export class QueueWorker<Value, Input> implements Worker {
   #finish(runs: readonly HandlerRun[]): void {
     for (const run of runs) this.#running.remove(run.running)
     runs[0]?.turn?.end()
-    this.#finished += runs.length
     this.#count(runs)
     if (this.#running.size === 0) this.#idle?.()
     this.#start()

@@ -23,8 +23,7 @@ export class LeaseBeat {
 
   #plan(): Millis {
     const { clock, scheduler } = this.#router
-    // A longer pause, as after a step of the wall clock, would leave less time for the answer.
-    const at = Math.min(nextBeat(clock, LEASE_BEAT_MS), clock.now() + LEASE_BEAT_MS + 2)
+    const at = nextBeat(clock, LEASE_BEAT_MS)
     this.#timer = scheduler.at(at, () => this.#beat())
     return at
   }

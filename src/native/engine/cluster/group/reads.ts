@@ -17,11 +17,11 @@ export interface Read {
   readonly bytes: Uint8Array
   /** Whether the client asks for the moment of the answer. */
   readonly wantsMark?: boolean
-  mark?: Mark | undefined
+  mark?: ReadMark | undefined
 }
 
 /** The commit index of a group at a moment after which a majority has confirmed its leader. */
-export interface Mark {
+export interface ReadMark {
   readonly moment: number
   readonly commit: LogIndex
 }

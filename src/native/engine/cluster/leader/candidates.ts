@@ -49,13 +49,10 @@ export class Candidates {
   /** @param mayMove whether the review may move to a beat, because no candidate needs the whole pause */
   #reviewLater(mayMove: boolean): void {
     const { clock, scheduler } = this.#ports
-    this.#timer = scheduler.at(
-      clock.now() + (mayMove ? Math.min(REVIEW_MS + 2, untilBeat(clock.wallTime(), REVIEW_MS)) : REVIEW_MS),
-      () => {
-        this.#timer = undefined
-        if (this.#ports.isActive()) this.#review()
-      },
-    )
+    this.#timer = scheduler.at(clock.now() + (mayMove ? untilBeat(clock.wallTime(), REVIEW_MS) : REVIEW_MS), () => {
+      this.#timer = undefined
+      if (this.#ports.isActive()) this.#review()
+    })
   }
 
   #review(): void {

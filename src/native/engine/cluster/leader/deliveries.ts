@@ -57,7 +57,7 @@ const RETURN_MS: Millis = 1000
 const CONSUMERS_LIMIT = 10_000
 
 /** How long messages wait for a consumer that is not behind a jammed link. It may be busy for long, or drain. */
-const PATIENCE_MICROS: LeaderMicros = 3_000_000
+const LATE_WAIT_MICROS: LeaderMicros = 3_000_000
 
 /** Invariant: a message is held in the machine's view exactly while there is a lease for it. */
 export class Deliveries {
@@ -444,7 +444,7 @@ export class Deliveries {
     this.#keepForAwaited()
     const view = this.#ports.queues()
     const now = this.#ports.time.now()
-    rotation.isImpatient = now >= rotation.patientUntil
+    rotation.hasWaited = now >= rotation.waitsUntil
     let consumer = rotation.next()
     for (; consumer !== undefined; consumer = rotation.next()) {
       const message = view.hold(rotation.queue, now, consumer.reportsStarts)
@@ -458,8 +458,8 @@ export class Deliveries {
     }
     for (const consumer of rotation.consumers) consumer.flush()
     const isStuck = consumer === undefined && rotation.hasLate && view.isReady(rotation.queue, now)
-    rotation.patientUntil = isStuck ? Math.min(rotation.patientUntil, now + PATIENCE_MICROS) : NEVER
-    const retryAt = rotation.isImpatient ? NEVER : rotation.patientUntil
+    rotation.waitsUntil = isStuck ? Math.min(rotation.waitsUntil, now + LATE_WAIT_MICROS) : NEVER
+    const retryAt = rotation.hasWaited ? NEVER : rotation.waitsUntil
     rotation.opening.set(Math.min(retryAt, rotation.wantsMore ? view.nextAt(rotation.queue, now) : NEVER))
   }
 
@@ -710,8 +710,8 @@ class Rotation {
   /** The timer that fires when the queue's rate limit allows the next message. */
   readonly opening: DueTimer
   /** When the messages that wait for a prompt consumer go to a late one after all, and whether that time has come. */
-  patientUntil: LeaderMicros = NEVER
-  isImpatient = false
+  waitsUntil: LeaderMicros = NEVER
+  hasWaited = false
   #turn = 0
 
   /** @param opened called when the queue's rate limit allows the next message */
@@ -745,7 +745,7 @@ class Rotation {
 
   /** A message would be stuck behind a jammed or silent node, so it first waits for any other consumer. */
   #takes({ isSilent, source }: Consumer): boolean {
-    if (isSilent || !source.isLate || this.isImpatient) return !isSilent
+    if (isSilent || !source.isLate || this.hasWaited) return !isSilent
     return this.consumers.every((other) => other.isSilent || other.source.isLate)
   }
 

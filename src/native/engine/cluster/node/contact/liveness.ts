@@ -265,7 +265,8 @@ export class NodeLiveness implements Liveness {
    * and not once for each peer.
    */
   #untilNextBeat(): Millis {
-    return untilBeat(this.#clock.wallTime(), this.#hasWork ? WORKING_HEARTBEAT_MS : NODE_HEARTBEAT_MS)
+    const beatMs = this.#hasWork ? WORKING_HEARTBEAT_MS : NODE_HEARTBEAT_MS
+    return untilBeat(this.#clock.wallTime(), beatMs, beatMs / 2)
   }
 
   #isInTime({ delay }: Peer, now: Millis): boolean {
