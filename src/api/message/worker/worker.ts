@@ -98,6 +98,7 @@ export class QueueWorker<Value, Input> implements Worker {
   #renewalAt: Millis = Number.POSITIVE_INFINITY
   #idle: (() => void) | undefined
   #drained: Promise<DrainResult> | undefined
+  #finished = 0
   #released = 0
   #hasFailed = false
   #hasWarnedOfHold = false
@@ -199,8 +200,7 @@ export class QueueWorker<Value, Input> implements Worker {
   async #drain(timeout: Millis): Promise<DrainResult> {
     this.#draining.abort()
     this.#intake.abort()
-    // A handler whose commit trails has ended before the drain.
-    const handling = new Set([...this.#running].filter((run) => run.trailing === undefined || run.isTentative))
+    this.#finished = 0
     this.#released = 0
     const ends: Promise<void>[] = this.#takeUnbegun().map(({ delivered }) => this.#release(delivered))
     if (this.#running.size > 0) {
@@ -210,8 +210,7 @@ export class QueueWorker<Value, Input> implements Worker {
       ends.push(idle)
     }
     if (ends.length > 0) await waitAtMost(this.#parts, timeout, Promise.all(ends))
-    const abandoned = [...this.#running].filter((run) => handling.has(run)).length
-    const result = { finished: handling.size - abandoned, released: this.#released, abandoned }
+    const result = { finished: this.#finished, released: this.#released, abandoned: this.#running.size }
     await this.close()
     return result
   }
@@ -417,6 +416,7 @@ export class QueueWorker<Value, Input> implements Worker {
   #finish(runs: readonly HandlerRun[]): void {
     for (const run of runs) this.#running.remove(run.running)
     runs[0]?.turn?.end()
+    this.#finished += runs.length
     this.#count(runs)
     if (this.#running.size === 0) this.#idle?.()
     this.#start()

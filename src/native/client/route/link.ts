@@ -115,6 +115,8 @@ export class Link implements Carrier {
   down: readonly number[] = []
   /** Whether the node has said that it is slow. */
   isSlow = false
+  /** Whether the node knows no shards, and so can serve none. */
+  isBlank = false
   /** Whether the node collects spans. */
   collectsSpans = false
   /** Whether the node has said that the cluster executes the command `bundle`, and such bundles are worth the wait. */
@@ -181,7 +183,7 @@ export class Link implements Carrier {
 
   /** Orders the links for traffic that any node can carry: well, slow, without a majority, and silent. */
   get handicap(): number {
-    return this.isSilent ? 4 : 2 * Number(this.down.length > 0) + Number(this.isSlow)
+    return this.isSilent ? 4 : 2 * Number(this.down.length > 0 || this.isBlank) + Number(this.isSlow)
   }
 
   get isOpen(): boolean {

@@ -406,6 +406,7 @@ export class Router implements LinkHandler, RetryPorts {
     link.node = topology.self
     link.collectsSpans = topology.collectsSpans
     link.down = topology.down ?? []
+    link.isBlank = topology.shards.length === 0
     link.isSlow = ((topology.trouble ?? 0) & TROUBLE.slow) !== 0
     // An engine in this process gets its requests before the turn ends, and works on them beside the application.
     link.takesBundles = topology.level >= LEVEL_0_3 && !link.isInProcess

@@ -24,6 +24,8 @@ export interface DrainRecord {
   readonly type: 'drain'
   readonly worker: string
   readonly concurrency: number
+  /** So many more messages may wait for their commits. Default 0. */
+  readonly prefetch?: number
   readonly timeoutMs: Millis
   readonly invokedAt: Millis
   /** When the drain returned; Infinity while it has not. */
@@ -78,7 +80,7 @@ function checkJobs(jobs: readonly JobRecord[], runs: readonly RunRecord[]): stri
 }
 
 function checkDrain(drain: DrainRecord, runs: readonly RunRecord[], isQuiet: boolean): string[] {
-  const { worker, concurrency, timeoutMs, invokedAt, returnedAt, finished, abandoned } = drain
+  const { worker, concurrency, prefetch = 0, timeoutMs, invokedAt, returnedAt, finished, abandoned } = drain
   if (!Number.isFinite(returnedAt)) return []
   const broken: string[] = []
   const late = runs.find(({ at }) => at > invokedAt)
@@ -88,7 +90,7 @@ function checkDrain(drain: DrainRecord, runs: readonly RunRecord[], isQuiet: boo
   const took = returnedAt - invokedAt
   const report = `${worker} reported ${finished} finished and ${abandoned} abandoned`
   if (finished + abandoned < open) broken.push(`${report}, and ${open} handlers were running`)
-  if (finished + abandoned > concurrency) broken.push(`${report}, with a concurrency of ${concurrency}`)
+  if (finished + abandoned > concurrency + prefetch) broken.push(`${report}, with a concurrency of ${concurrency}`)
   if (abandoned < left) broken.push(`${report}, and ${left} handlers had not returned`)
   if (abandoned > 0 && took < timeoutMs * TOLERANCE) broken.push(`${report} after ${took} of ${timeoutMs} ms`)
   if (isQuiet && took > timeoutMs + RETURN_MS)

@@ -116,6 +116,7 @@ async function workAndDrain(name: string, { troupe, context, shape, log }: Parts
     type: 'drain',
     worker: name,
     concurrency,
+    prefetch,
     timeoutMs,
     invokedAt: now(),
     returnedAt: Number.POSITIVE_INFINITY,
