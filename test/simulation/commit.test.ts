@@ -1,16 +1,16 @@
 /** Transactions over several shards, through the driver of a simulated cluster. */
 
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, expect, test } from 'vitest'
 import { isTroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { directoryName, hashRangedName, rangedName } from '../../src/base/key/ranged-name.ts'
 import type { Place, TransactionEffect } from '../../src/contract/contract.ts'
 import { defineMap, defineQueue, defineTopic, type Transaction } from '../../src/entry/index.ts'
-import { CommitAttempt } from '../../src/native/client/commit/attempt.ts'
 import type { NativeDriver } from '../../src/native/client/native.ts'
 import { INTENT_MS } from '../../src/native/format/command/intent.ts'
 import { HashSharding } from '../../src/native/format/sharding/hash.ts'
 import { backUp, operator, restored, SHARDS } from './backup-scene.ts'
+import { keepRoundsInPrograms } from './own-rounds.ts'
 import { Scene, type SceneOptions, SPREAD } from './scene.ts'
 
 const ANYWHERE: Place = { map: '', key: '' }
@@ -102,8 +102,7 @@ function heldKeys(scene: Scene, shard: number): number {
 /** Lets a client die after it has prepared `B`, and before it decides in the shard of `A`. */
 async function abandonIntent(scene: Scene): Promise<void> {
   const { driver, computer } = operator(scene)
-  // The client runs both rounds itself, as it does when several nodes lead.
-  vi.spyOn(CommitAttempt.prototype, 'delegate').mockReturnValueOnce(undefined)
+  keepRoundsInPrograms()
   void driver.transactions.commit(A, [setting(A, 99), setting(B, 99)], LONG_TIMEOUT).catch(() => {})
   await scene.until(scene.now + 1000, () => heldKeys(scene, 1) > 0)
   computer.powerOff()
@@ -313,7 +312,7 @@ test('full disks refuse a transaction that adds data, free its keys at once, and
   const refused = { code: 'OVERLOADED', outcome: 'failed', message: expect.stringContaining('is full') }
   await scene.settled(commit(setting(A, 1), setting(B, 1)))
   await scene.pass(100)
-  vi.spyOn(CommitAttempt.prototype, 'delegate').mockReturnValueOnce(undefined)
+  keepRoundsInPrograms()
   const halfway = commit(setting(A, 2), setting(B, 2))
   await scene.until(scene.now + 1000, () => heldKeys(scene, 1) > 0)
   computer.pause()

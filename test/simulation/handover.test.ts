@@ -9,6 +9,7 @@ import {
   defineTopic,
   defineWorkflow,
 } from '../../src/entry/index.ts'
+import { keepRoundsInPrograms } from './own-rounds.ts'
 import { Replica } from './replica.ts'
 import { Scene } from './scene.ts'
 
@@ -249,6 +250,7 @@ test.for(['a client', 'the hub', 'a guest of a follower'])(
   '%s that dies at any moment of a commit holds its keys for less than 1.5 s',
   async (victim) => {
     scene.close()
+    keepRoundsInPrograms()
     scene = await Scene.begin({ shards: 4 })
     const [accounts, keys] = [defineMap('accounts'), ['a', 'b', 'c', 'd', 'e']]
     const map = scene.application().troupe.map(accounts)

@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { defineMap, type MapDefinition, type Transaction, type Troupe } from '../../src/entry/index.ts'
 import { INTENT_MS } from '../../src/native/format/command/intent.ts'
 import { ISOLATION_CASES, scanBusyRange } from '../isolation-cases.ts'
+import { keepRoundsInPrograms } from './own-rounds.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const LONG_TIMEOUT = { timeout: 60_000 }
@@ -70,6 +71,7 @@ describe('a scanned range', () => {
 
   /** Lets a program die while the range shard holds `ann/` for its transaction. */
   async function abandonRange(): Promise<void> {
+    keepRoundsInPrograms()
     const { troupe, computer } = scene.application()
     const count = async (t: Transaction): Promise<void> =>
       t.set(totals, 'ann', (await t.scan(rooms, { prefix: 'ann/' })).length)

@@ -197,7 +197,8 @@ test(
   'a distant program reads keys of sixteen shards at one moment, and holds writers up for two round trips',
   LONG,
   async () => {
-    await begin({ shards: 16 })
+    // A leader of level 6 would mostly name the moment of the first reads.
+    await begin({ shards: 16, level: 5 })
     const keys = Array.from({ length: 64 }, (_, at) => `account ${at}`)
     const { troupe, computer } = scene.application()
     computer.lagMs = 110

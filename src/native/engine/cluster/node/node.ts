@@ -4,7 +4,7 @@
  */
 
 import { type GroupId, META_GROUP } from '../../../../base/identity.ts'
-import { type Millis, untilBeat, type WallMillis } from '../../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../../base/time.ts'
 import type { MemberProgress } from '../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../contract/model/status.ts'
 import { LEVEL } from '../../../format/command/level.ts'
@@ -164,8 +164,7 @@ export class ClusterNode {
     this.#parts.introductions.disbandIfRemoved()
     const reviewed = this.#parts.groups.takeReviewed()
     const isUnsettled = this.#context.parts.map((part) => part.review?.(reviewed)).includes(true)
-    const periodMs = isUnsettled ? UNSETTLED_MS : this.#parts.storage.snapshotter.reviewMs
-    this.#context.reviewAfter(untilBeat(this.#context.ports.clock.wallTime(), periodMs))
+    this.#context.reviewAfter(isUnsettled ? UNSETTLED_MS : this.#parts.storage.snapshotter.reviewMs)
   }
 
   /** Nearly every part needs the replicas, so these calls of the replicas are the only ones that name later parts. */

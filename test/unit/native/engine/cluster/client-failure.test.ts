@@ -13,6 +13,6 @@ test('a disk that fails while the node answers a client stops the node, not its 
     throw failure
   })
   driver.maps.get('users', 'ann', { read: 'local' }).catch(() => undefined)
-  await expect(cluster.run(2000)).rejects.toBe(failure)
+  await expect(cluster.run(1000)).rejects.toBe(failure)
   expect(cluster.failures).toEqual([failure])
 })
