@@ -18,5 +18,6 @@ test("a write with `ack: 'all'` does not wait until the spare has the later writ
   })
   await scene.settled(Promise.all(writers))
   expect(waits.length).toBeGreaterThan(50)
-  expect(Math.max(...waits)).toBeLessThan(10)
+  // The network takes up to 12 ms, and a spare waits for up to 50 ms.
+  expect(Math.max(...waits)).toBeLessThan(20)
 })
