@@ -74,6 +74,10 @@ describe.each(SIDES)('on the %s', (side) => {
     troupe().transaction((tx) => Promise.all([tx.get(accounts, `a${id}`), tx.get(accounts, `b${id}`)])),
   )
 
+  row('a transaction that reads two absent keys', { leader: 1, follower: 2 }, (id) =>
+    troupe().transaction((tx) => Promise.all([tx.get(accounts, `x${id}`), tx.get(accounts, `y${id}`)])),
+  )
+
   row('a transfer', { leader: 3, follower: 4 }, (id) =>
     troupe().transaction(async (tx) => {
       const [from = 0, to = 0] = await Promise.all([tx.get(accounts, `a${id}`), tx.get(accounts, `b${id}`)])

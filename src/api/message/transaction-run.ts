@@ -237,7 +237,9 @@ export class TransactionRun implements Transaction {
     try {
       const all = await this.#call.parts.driver.transactions.read?.(places, this.#left())
       if (all === undefined) return undefined
-      const reads = places.flatMap((place, at) => (all[at] === undefined ? [] : { ...place, found: all[at] }))
+      const reads = places.flatMap((place, at) =>
+        all[at] === undefined ? [] : { map: place.map, key: place.key, found: all[at] },
+      )
       return new Map(reads.map((read) => [entryName(read.map, read.key), read]))
     } catch (error) {
       if (isTroupeError(error, ...NO_SNAPSHOT)) return undefined

@@ -22,6 +22,8 @@ export interface Absent {
   readonly receipt: Receipt
   /** @internal See {@link StoredValue}. */
   readonly moment?: number
+  /** @internal The revision of the key's shard. While that stays the same, the key cannot have come and gone. */
+  readonly shardRevision?: number
 }
 
 /** The result of a write. */

@@ -9,7 +9,7 @@ import type {
   StoredValue,
   Written,
 } from '../../../contract/contract.ts'
-import { haveOneMoment, type SeenPlace } from '../../../contract/convention/moment.ts'
+import { haveOneMoment, isUnchanged, type SeenPlace } from '../../../contract/convention/moment.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { LEVEL_0_5 } from '../../format/command/level.ts'
 import { readMarked } from '../../format/wire/moment.ts'
@@ -111,8 +111,7 @@ export class Snapshots {
   async #atOneMoment(keys: readonly SeenPlace[], options: CallOptions): Promise<readonly Found[]> {
     const deadline = new Deadline(this.#router, options)
     const first = await this.#find(keys, deadline.options())
-    const isAsSeen = ({ entry }: Found, at: number): boolean =>
-      entry.value !== undefined && entry.revision === keys[at]?.seen
+    const isAsSeen = ({ entry }: Found, at: number): boolean => isUnchanged(keys[at]?.seen, entry)
     if (keys.length <= 1 || first.every(isAsSeen) || haveOneMoment(first.map(({ entry }) => entry))) return first
     const second = await this.#find(keys, deadline.options())
     return first.every((found, at) => isSame(found, second[at])) ? second : this.#whileHeld(keys, deadline)

@@ -92,7 +92,8 @@ export const MARKED_GET: Verb<StoredValue | Absent> = {
   decode(bytes: Uint8Array, operation: Operation<StoredValue | Absent>): StoredValue | Absent {
     const { moment, answer } = readMarked(bytes)
     const found = GET.decode(answer, operation)
-    return moment === undefined ? found : { ...found, moment }
+    const absence = found.value === undefined && { shardRevision: decodeCommandReply(answer).revision }
+    return { ...found, ...absence, ...(moment !== undefined && { moment }) }
   },
 }
 
