@@ -229,11 +229,7 @@ export class TransactionRun implements Transaction {
   /** Reads the keys of this run again, all at one moment. Resolves with undefined if the driver cannot. */
   async readAgain(): Promise<Snapshot | undefined> {
     if (this.#reads.size < 2 || !this.#keepsValues) return undefined
-    const places = Array.from(this.#reads.values(), (read) => ({
-      map: read.map,
-      key: read.key,
-      seen: revisionOf(read),
-    }))
+    const places = Array.from(this.#reads.values(), ({ map, key, found }) => ({ map, key, seen: found }))
     try {
       const all = await this.#call.parts.driver.transactions.read?.(places, this.#left())
       if (all === undefined) return undefined

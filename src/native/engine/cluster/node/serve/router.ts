@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter, NO_BYTES } from '../../../../../base/binary/byt
 import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import { COMMAND_LIMIT_BYTES } from '../../../../../base/limit.ts'
+import type { Millis } from '../../../../../base/time.ts'
 import type { MemberProgress } from '../../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../../contract/model/status.ts'
 import { engineKind } from '../../../../format/command/admission.ts'
@@ -54,6 +55,9 @@ const TOO_LARGE = refusal(
   `a call may send at most ${COMMAND_LIMIT_BYTES} bytes, all its changes together: use several calls`,
 )
 
+/** A node that catches up for longer counts as slow for its programs. It has no score yet, and its copy may fill its link. */
+const CATCH_UP_MS: Millis = 5000
+
 interface RouterParts extends NodeView {
   readonly majority: MajorityClock
   readonly requests: OwnRequests
@@ -65,6 +69,7 @@ interface RouterParts extends NodeView {
 export class NodeRouter implements NodePart {
   readonly frames: readonly number[] = [FRAME.requests, FRAME.replies, FRAME.epoch, FRAME.programs]
   readonly #ports: PartPorts
+  readonly #startedAt: Millis
   readonly #host: NodeContext['host']
   readonly #parts: RouterParts
   readonly #forwards: Forwards
@@ -88,6 +93,7 @@ export class NodeRouter implements NodePart {
 
   constructor({ ports, host }: NodeContext, parts: RouterParts) {
     this.#ports = ports
+    this.#startedAt = ports.clock.now()
     this.#host = host
     this.#parts = parts
     this.#forwards = parts.requests.forwards
@@ -198,7 +204,9 @@ export class NodeRouter implements NodePart {
   /** A node without a replica of a shard sees no change of leader when that shard loses its majority. */
   review(): boolean {
     const told = this.#trouble
-    this.#trouble = this.#findTrouble() | (this.#isSlow() ? TROUBLE.slow : 0)
+    const found = this.#findTrouble()
+    const isFarBehind = (found & TROUBLE.catchesUp) !== 0 && this.#ports.clock.now() - this.#startedAt >= CATCH_UP_MS
+    this.#trouble = found | (isFarBehind || this.#isSlow() ? TROUBLE.slow : 0)
     if (this.#trouble !== told || downShardsOf(this.#parts).join() !== this.#toldDown) this.#sendTopology()
     this.#markLagging()
     return this.#programs.review()
