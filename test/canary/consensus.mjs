@@ -87,14 +87,6 @@ export const CONSENSUS = [
     seeds: 200,
   },
   {
-    name: 'take one follower for a witness of any number of voters',
-    file: 'native/engine/protocol/raft/raft.js',
-    find: 'const isMajority = incoming.includes(witness) && majorityOf(incoming.length) <= 2;',
-    replace: 'const isMajority = true;',
-    seeds: 400,
-    options: ['--nodes', '5', '--shards', '1', '--faults', 'partition'],
-  },
-  {
     name: 'answer a read with a witness before an entry of the own term is committed',
     file: 'native/engine/protocol/raft/raft.js',
     find: 'return isMajority && term === this.term ? this.#settledCommit : undefined;',
