@@ -181,9 +181,9 @@ export class Link implements Carrier {
     this.#checkLater()
   }
 
-  /** Orders the links for traffic that any node can carry: well, slow, without a majority, and silent. */
+  /** Orders the links for traffic that any node can carry: well, slow, without a majority, blank, and silent. */
   get handicap(): number {
-    return this.isSilent ? 4 : 2 * Number(this.down.length > 0 || this.isBlank) + Number(this.isSlow)
+    return this.isSilent ? 5 : this.isBlank ? 4 : 2 * Number(this.down.length > 0) + Number(this.isSlow)
   }
 
   get isOpen(): boolean {
