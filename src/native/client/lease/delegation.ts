@@ -1,7 +1,7 @@
 /** Carries out a delegation, in the renewer's thread and over its own connections. */
 
 import { ByteWriter } from '../../../base/binary/bytes.ts'
-import type { Millis } from '../../../base/time.ts'
+import { type Millis, untilBeat } from '../../../base/time.ts'
 import { encodeLease, readLeaseIds } from '../../format/command/lease.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { anyNodeVerb, requestVerb } from '../route/body.ts'
@@ -37,7 +37,7 @@ export function runDelegation(router: Router, { renewed, ttl, pauseLimit }: Dele
     // A failed renewal needs no handling, because the next one follows in time.
     if (now >= due && now - renewals.answeredAt < pauseLimit) renew(now).catch(() => {})
     const pause = now < due ? due - now : ttl / 4
-    scheduler.at(now + pause + (LOOK_MS - ((clock.wallTime() + pause) % LOOK_MS)), look)
+    scheduler.at(now + pause + untilBeat(clock.wallTime() + pause, LOOK_MS, 0), look)
   }
   look()
 }
