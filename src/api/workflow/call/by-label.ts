@@ -71,14 +71,15 @@ export class ByLabel {
   async delete(): Promise<DeletedRuns> {
     const { states } = this.#search
     const finished = states.filter((state) => hasEnded({ state }))
-    let remaining = 0
+    // The scan meets a run again if its state changes meanwhile.
+    const remaining = new Set<string>()
     await this.#reporting(async () => {
       await this.#each(finished, async (run) => {
         if ((await this.#selected(run, finished)) !== undefined && (await this.#change(run))) this.#changed++
       })
-      await this.#each(states, async (run) => (await this.#selected(run, states)) && remaining++)
+      await this.#each(states, async (run) => (await this.#selected(run, states)) && remaining.add(keyOf(run)))
     })
-    return { deleted: this.#changed, remaining }
+    return { deleted: this.#changed, remaining: remaining.size }
   }
 
   /**

@@ -138,6 +138,15 @@ test('a deletion by label removes the finished runs, and counts the others', asy
   expect(await statesOf(...runs)).toEqual(['waiting', undefined, undefined, 'killed'])
 })
 
+test('a deletion by label counts a run once, although a change of its state lets the scan meet it again', async () => {
+  const troupe = stage.open(waiting)
+  await startAll(troupe, 'abc')
+  stage.scanned = async function* (entries) {
+    for await (const entry of entries) yield* [entry, entry]
+  }
+  expect(await stage.tell(troupe.workflows.delete({ labels }))).toEqual({ deleted: 0, remaining: 3 })
+})
+
 test('a deleted run leaves no data, and its id starts a new run', async () => {
   const large = defineWorkflow('w', async (run) => {
     await run.step('pages', ({ write }) => [write('x'.repeat(9000)), 'y'.repeat(9000)])

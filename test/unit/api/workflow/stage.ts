@@ -26,6 +26,7 @@ export class Stage {
     }),
     maps: replacing(maps, {
       get: (...given) => this.beforeRead(given[0])?.then(() => maps.get(...given)) ?? maps.get(...given),
+      scan: (...given) => this.scanned(maps.scan(...given)),
     }),
     transactions: replacing(transactions, {
       commit: (...given) => this.around(() => transactions.commit(...given), given[1]),
@@ -33,6 +34,8 @@ export class Stage {
   }))
   /** May delay each read of a key. */
   beforeRead: (map: string) => Promise<void> | undefined = () => undefined
+  /** May change the entries of each scan. */
+  scanned: <Entry>(entries: AsyncIterable<Entry>) => AsyncIterable<Entry> = (entries) => entries
   /** Makes each commit of each program. */
   around: (commit: () => Commit, effects: Parameters<Transactions['commit']>[1]) => Commit = (commit) => commit()
 
