@@ -2,8 +2,9 @@ import { expect, test } from 'vitest'
 import { grayCaseOf, simulateGray } from '../../src/testing/simulation/run/gray.ts'
 import { sizeOf } from '../campaign.ts'
 
-/** The first nine seeds have one fault each. */
-const CASES = Array.from({ length: sizeOf('gray-simulation', 9) }, (_, seed) => ({ seed, ...grayCaseOf(seed) }))
+/** The first nine seeds have one fault each. In seed 253, no peer hears the leader for seconds. */
+const SEEDS = new Set([...Array(sizeOf('gray-simulation', 9)).keys(), 253])
+const CASES = [...SEEDS].map((seed) => ({ seed, ...grayCaseOf(seed) }))
 
 test.each(CASES)(
   'the healthy ones of $nodes nodes are fast again 15 s after the fault $fault began: seed $seed',

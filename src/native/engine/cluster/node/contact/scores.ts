@@ -91,7 +91,9 @@ export class Scores implements NodePart {
     const others = outageMs === undefined ? rivals : voters.flatMap((node) => liveness.scoreOf(node) ?? [])
     const bestMs = Math.min(...others.map(({ ms }) => ms))
     const isWorse = Number.isFinite(score.ms) && isClearlyWorse(score.ms, bestMs)
-    const stepMs = outageMs !== undefined && bestMs === Infinity ? 0 : Math.min(elapsedMs, LONGEST_STEP_MS)
+    // A node whose bad link hides all rivals keeps its evidence. One that hears nobody may have a single outage.
+    const hasBadLink = outageMs !== undefined || (!this.#isSlow && voters.some((node) => liveness.hasAnswered(node)))
+    const stepMs = hasBadLink && bestMs === Infinity ? 0 : Math.min(elapsedMs, LONGEST_STEP_MS)
     this.#judge(isWorse ? stepMs : -stepMs, now, { scoreMs: score.ms, bestMs })
     // A node that is slow keeps the last score that says why.
     const shown = this.#isSlow && !isWorse ? liveness.score : score
