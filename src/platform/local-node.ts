@@ -5,6 +5,7 @@ import type { Settings } from '../api/runtime/options.ts'
 import { required } from '../base/assert.ts'
 import type { Millis } from '../base/time.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
+import { tellDataPlace } from './disk/data-place.ts'
 import type { Invitation } from './disk/directory-lock.ts'
 import { warnOfVanishingData } from './disk/vanishing-data.ts'
 import type { Engine, EngineSettings } from './engine/engine.ts'
@@ -124,6 +125,7 @@ export class LocalNode {
       return
     }
     this.own = reached.own
+    tellDataPlace(this.#settings, this.#log)
     warnOfVanishingData(this.#settings, this.#log)
     if (!this.#closing.signal.aborted) for (const listener of this.#onOwn) listener()
     const { failed } = reached.own.engine

@@ -1,21 +1,23 @@
 /** Opens a Troupe whose node runs in this process, or in another one of the same application. */
 
 import { writeSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Settings } from '../api/runtime/options.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
 import { isTroupeError, messageOf, TroupeError } from '../base/error.ts'
+import type { Millis } from '../base/time.ts'
 import type { SpanExchange } from '../contract/contract.ts'
 import { combineDrivers } from '../contract/middleware/combined.ts'
-import { nativeDriver } from '../native/client/native.ts'
+import { type NativeDriver, nativeDriver } from '../native/client/native.ts'
 import { isDiskFull } from '../native/engine/host/disk-error.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
+import { endDeadLeases, LeaseFile } from './disk/lease-notes.ts'
 import { openNoteFile } from './disk/note-file.ts'
 import { exitCodeOf } from './engine/engine.ts'
 import { bugMessage } from './engine/message.ts'
 import { shareOf } from './engine/sharing.ts'
 import { LocalNode } from './local-node.ts'
 import { type ProcessLog, reporter } from './log/process-log.ts'
-import { secretOf } from './network/secret-file.ts'
 import { type ProgramMeters, processUsage, startCounting } from './otel/thread-meters.ts'
 import { keepAlive, programPorts } from './program-ports.ts'
 import { ThreadRenewer } from './renewer/thread-renewer.ts'
@@ -26,35 +28,42 @@ import { createMountableTroupe } from './telemetry/mountable.ts'
 
 type OnFatal = (error: TroupeError, exitCode: number) => void
 
+/** How long `open` waits until the leases of dead programs have ended, if its node needs no others for that. */
+const CLEAN_UP_MS: Millis = 2000
+
+interface NodeParts {
+  readonly node: LocalNode
+  readonly counting: ProgramMeters
+  readonly onFatal: OnFatal
+  /** Settles when the leases of dead programs have ended. */
+  cleanedUp?: Promise<void>
+}
+
 export function nodeStart(settings: Settings, log: ProcessLog, onFatal: OnFatal = reportFatal): Start {
   const counting = startCounting()
   const node = new LocalNode(settings, log, counting.memory)
+  const parts: NodeParts = { node, counting, onFatal }
   return {
     connect: async () => {
       refuseDeno()
-      // Read the secret now, so that a wrong file fails before anything has started.
-      secretOf(settings)
       await node.reach()
     },
-    create: (early) => nodeTroupe({ node, counting, onFatal }, settings, log, early),
+    create: (early) => nodeTroupe(parts, settings, log, early),
+    finish: async () => {
+      if (settings.join.length === 0)
+        await Promise.race([parts.cleanedUp, sleep(CLEAN_UP_MS, undefined, { ref: false })])
+    },
     release: async () => counting.stop(),
   }
 }
 
-function nodeTroupe(
-  {
-    node,
-    counting,
-    onFatal,
-  }: { readonly node: LocalNode; readonly counting: ProgramMeters; readonly onFatal: OnFatal },
-  settings: Settings,
-  log: ProcessLog,
-  early: Early | undefined,
-): Troupe {
+function nodeTroupe(parts: NodeParts, settings: Settings, log: ProcessLog, early: Early | undefined): Troupe {
+  const { node, counting, onFatal } = parts
   const ports = programPorts(log)
   const { own, failed } = node
   const { entities, workflows, around, namespace } = settings
   const share = shareOf(settings)
+  const leaseNotes = share && new LeaseFile(share.directory)
   const seed = own?.engine.address ?? ''
   const connect = (address: string): Promise<Channel> =>
     address === seed ? node.connect() : node.connectOther(address)
@@ -68,13 +77,11 @@ function nodeTroupe(
     failed,
     renewer: new ThreadRenewer((port) => node.startRenewer(port), log),
     sharedNotes: share,
+    leaseNotes,
     spans: own?.telemetry,
     meters: counting.meters,
   })
-  node.whenOwn(() => {
-    const notes = share && openNoteFile(share.directory, warnOfNotes(log))
-    if (notes !== undefined) driver.keepNotes(notes)
-  })
+  if (share !== undefined) parts.cleanedUp = takeOverNotes(share.directory, node, driver, log)
   const report = reporter(driver.nodes, log)
   whenConnected(early, () => log.attach((event) => node.own === undefined && report(event)))
   failed.addEventListener('abort', () => {
@@ -94,13 +101,24 @@ function nodeTroupe(
     announceStop: (timeout) => node.own?.engine.announceStop(timeout),
     drain: (timeout) => node.drain(timeout),
     retire: () => node.own?.telemetry?.retire() ?? false,
-    close: keepAlive(log, counting, node),
+    close: keepAlive(log, counting, { close: () => node.close().finally(() => leaseNotes?.close()) }),
     failed,
     ...early?.parts(failed),
     metrics: metricsOf(node, counting, measuresOfOthers(settings, ports)),
   })
   node.whenOwn(() => node.own?.telemetry?.follow(troupe))
   return troupe
+}
+
+/** Ends what dead programs have left in the directory: at once, and again when this program takes over the node. */
+function takeOverNotes(directory: string, node: LocalNode, driver: NativeDriver, log: ProcessLog): Promise<void> {
+  const isGuest = node.own === undefined
+  node.whenOwn(() => {
+    const notes = openNoteFile(directory, warnOfNotes(log))
+    if (notes !== undefined) driver.keepNotes(notes)
+    if (isGuest) void endDeadLeases(directory, driver.revokeLeases)
+  })
+  return endDeadLeases(directory, driver.revokeLeases)
 }
 
 /** Gives the spans to the telemetry of this process, once its node has started one. */

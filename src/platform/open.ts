@@ -1,16 +1,9 @@
 /** `open()`: the entry point of an application. It starts a node, connects to a cluster, or uses another driver. */
 
-import { resolve } from 'node:path'
 import { mayBeAbsent } from '../api/runtime/absent-broker.ts'
 import { formatAddress } from '../api/runtime/address.ts'
 import { barOf } from '../api/runtime/health.ts'
-import {
-  type DriverOptions,
-  type DriversOptions,
-  type OpenOptions,
-  parseOptions,
-  type Settings,
-} from '../api/runtime/options.ts'
+import type { DriverOptions, DriversOptions, OpenOptions, Settings } from '../api/runtime/options.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
 import type { TroupeWith } from '../api/runtime/troupe-with.ts'
 import { required } from '../base/assert.ts'
@@ -26,13 +19,13 @@ import { importing } from './actor/thread-task.ts'
 import { FirstContact } from './first-contact.ts'
 import { ProcessLog, reporter } from './log/process-log.ts'
 import { CredentialFiles, credentialsIn } from './network/credentials.ts'
-import { secretOf } from './network/secret-file.ts'
 import { type Connected, connectChannel } from './network/tcp-channel.ts'
 import { nodeStart } from './node-start.ts'
 import { loadOpenTelemetry } from './otel/otel.ts'
 import { type ProgramMeters, processUsage, startCounting } from './otel/thread-meters.ts'
 import { keepAlive, programPorts } from './program-ports.ts'
 import { startRenewerThread, ThreadRenewer } from './renewer/thread-renewer.ts'
+import { readSettings, warnOfSettings } from './settings.ts'
 import { type Early, openEarly, openFully, type Start, whenConnected } from './start.ts'
 import { detach } from './system/async-context.ts'
 import { RealScheduler } from './system/clock.ts'
@@ -46,7 +39,7 @@ import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
 export interface OpenHooks {
   /**
    * Called when the node of this process stops by itself: its disk has failed (`DISK_FAILED`,
-   * `DATA_DAMAGED`), another process has its data directory or its name (`DIRECTORY_IN_USE`), the cluster refuses it
+   * `DATA_DAMAGED`), its data directory was deleted (`DIRECTORY_UNUSABLE`), another process has its data directory or its name (`DIRECTORY_IN_USE`), the cluster refuses it
    * (`WRONG_CLUSTER`), or it found an internal contradiction (`INTERNAL`). `troupe.signal` aborts with the error. Calls
    * fail with the error too, or with `OUTCOME_UNKNOWN` if they may have had an effect.
    *
@@ -146,11 +139,12 @@ async function openTroupe(options: AnyOptions, hooks: OpenHooks): Promise<Troupe
 
 function settingsOf(options: AnyOptions): Settings {
   refuseWhileImporting()
-  return withAbsolutePaths(parseOptions(options, process.env))
+  return readSettings(options, process.env)
 }
 
 function startOf(settings: Settings, hooks: OpenHooks): Start {
   const log = new ProcessLog(settings)
+  warnOfSettings(settings, log)
   const { driver, drivers } = settings
   if (driver !== undefined) return driverStart(driver, settings, log)
   if (drivers === undefined || settings.hasEngine) return engineStart(settings, log, hooks)
@@ -170,13 +164,6 @@ function refuseWhileImporting(): void {
     `${module} calls \`open\` while the thread of an isolated actor imports it: define the actor in a module of its own`,
     { details: { module } },
   )
-}
-
-/** Makes paths absolute, because the application may change its working directory. */
-function withAbsolutePaths(settings: Settings): Settings {
-  const paths = ['dataDir', 'secretFile', 'tlsCertificate', 'tlsKey', 'tlsAuthority'] as const
-  const given = paths.flatMap((name) => (settings[name] === undefined ? [] : [[name, resolve(settings[name])]]))
-  return { ...settings, ...Object.fromEntries(given) }
 }
 
 /** Opens a Troupe on Troupe's own engine, and waits for its cluster if the settings ask for that. */
@@ -282,8 +269,6 @@ function clientTroupe(client: ClientParts, settings: Settings, log: ProcessLog, 
 /** Opens a Troupe with the option `driver`. Its timers follow the fake timers of a test. */
 function driverStart(driver: FacetDriver, settings: Settings, log: ProcessLog): Start {
   const { entities, workflows, around, namespace } = settings
-  // Read the secret now, so that a wrong file fails before anything has started.
-  secretOf(settings)
   const contact = new FirstContact(settings, log)
   let telemetry: Telemetry | undefined
   const create = (early?: Early): Troupe => {

@@ -24,6 +24,9 @@ export interface Ended {
 const TIMEOUT_MS = 180_000
 const WAIT_NOTICE = /^(troupe [a-z -]+|.*TroupeWarning: `open`) waits for .*\n(\(Use `node --trace-warnings .*\n)?/gm
 
+/** The line that every program with a node prints at its start. */
+export const DATA_PLACE = /^troupe: this node keeps .*\n/gm
+
 const running = new Set<OsProcess>()
 
 export class OsProcess {
@@ -57,7 +60,7 @@ export class OsProcess {
       this.stdout += text
     })
     this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.stderr += text
+      this.stderr += text.replace(DATA_PLACE, '')
     })
     running.add(this)
     this.ended = new Promise((resolve, reject) => {

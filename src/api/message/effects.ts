@@ -6,7 +6,6 @@
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
-import { messageOf } from '../../base/error.ts'
 import { renamed } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
@@ -16,6 +15,7 @@ import type { MapDefinition } from '../data/map/map.ts'
 import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
 import type { ValuesOption } from '../data/values.ts'
+import { isLostResult, lostResult } from './lost-result.ts'
 import { checkDueInTime, outgoingMessage, outgoingRecord, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
@@ -27,7 +27,7 @@ const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 /** How long the result of a request is kept at least, so that its caller can still read it. */
 const REQUESTED_KEEP_MS: Millis = 60_000
 
-export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer' | 'definitions'>
+export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer' | 'definitions' | 'log'>
 
 /** Throws for a key that transactions and handlers cannot use. */
 export function checkEntry(map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string): void {
@@ -80,7 +80,7 @@ export class EffectBuffer {
   send<Value, Input>(queue: QueueDefinition<Value, Input>, value: Input, options: SendOptions): void {
     refuseUnknownOptions('emit', options, SEND_OPTIONS)
     if (options.fence !== undefined) throw noFence('emit')
-    checkDueInTime(options, this.#parts.clock)
+    checkDueInTime(options, this.#parts)
     const message = outgoingMessage(queue, value, options, this.#codec.for(queue))
     const { name, rules } = queue
     const effect = (sent: Awaited<typeof message>): Effect => ({ type: 'send', queue: { name, rules }, message: sent })
@@ -138,16 +138,21 @@ export class EffectBuffer {
     this.#result = { type: 'result', value: this.#storable(queue, value), keep }
   }
 
-  /**
-   * Stores the handler's result. If it cannot be stored, an error takes its place, because failing the attempt would
-   * repeat work that is done.
-   */
   #storable(queue: ValuesOption, value: unknown): Uint8Array {
+    if (isLostResult(value)) return this.#lost(value)
     try {
       return this.#codec.for(queue).lenient.encode(value)
     } catch (error) {
-      return this.#codec.encode(unstorable(error))
+      return this.#lost(lostResult(error))
     }
+  }
+
+  /** Warns too, because nobody may wait for the result. The warning leaves out the reason, which may quote the value. */
+  #lost(error: Error): Uint8Array {
+    const message =
+      'the result of a handler cannot be stored, or is too large for its flow: `queue.result` rejects with the reason'
+    this.#parts.log?.addOnce('result', { level: 'warn', module: 'program', code: 'CONTENT_DROPPED', message })
+    return this.#codec.encode(error)
   }
 
   /** Replaces a result that was too large for the waiting flow with an error. Returns false if no flow waits. */
@@ -155,7 +160,7 @@ export class EffectBuffer {
     const at = this.#pending.findIndex((effect) => !(effect instanceof Promise) && effect.type === 'arrive')
     const effect = this.#pending[at]
     if (effect === undefined || effect instanceof Promise || effect.type !== 'arrive') return false
-    this.#pending[at] = { ...effect, value: this.#codec.encode(unstorable(reason)) }
+    this.#pending[at] = { ...effect, value: this.#lost(lostResult(reason)) }
     return true
   }
 
@@ -236,10 +241,6 @@ function keepingTtl(earlier: Effect | Promise<Effect>, later: Effect | Promise<E
     return Promise.all([earlier, later]).then((both) => keepingTtl(...both))
   if (later.type !== 'set') return later
   return earlier.type === 'set' ? { ...earlier, value: later.value } : { ...later, keepTtl: false }
-}
-
-export function unstorable(cause: unknown): Error {
-  return new Error(`the message is done, but its result cannot be stored: ${messageOf(cause)}`)
 }
 
 function noFence(call: string): Error {

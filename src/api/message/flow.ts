@@ -74,12 +74,12 @@ export function checkFlowName(name: string): void {
 }
 
 export class ChildList implements FlowChildren {
-  readonly #parts: Pick<MessageParts, 'codec' | 'clock'>
+  readonly #parts: Pick<MessageParts, 'codec' | 'clock' | 'log'>
   readonly #ttl: Duration | undefined
   readonly #children: Promise<OutgoingChild>[] = []
 
   /** @param ttl the time to live of the flow */
-  constructor(parts: Pick<MessageParts, 'codec' | 'clock'>, ttl: Duration | undefined) {
+  constructor(parts: Pick<MessageParts, 'codec' | 'clock' | 'log'>, ttl: Duration | undefined) {
     this.#parts = parts
     this.#ttl = ttl
   }
@@ -99,9 +99,9 @@ export class ChildList implements FlowChildren {
     checkChoice('ifDead', ifDead, IF_DEAD)
     if (options.fence !== undefined) throw invalidArgument('a child of a flow cannot have a `fence`: leave it out')
     checkInteger('the number of children', this.#children.length + 1, 1, CHILDREN_LIMIT)
-    const { codec, clock } = this.#parts
-    checkDueInTime(options, clock)
-    if (this.#ttl !== undefined) checkDueInTime({ ...options, ttl: this.#ttl }, clock, "the flow's `ttl`")
+    const { codec } = this.#parts
+    checkDueInTime(options, this.#parts)
+    if (this.#ttl !== undefined) checkDueInTime({ ...options, ttl: this.#ttl }, this.#parts, "the flow's `ttl`")
     const message = outgoingMessage(queue, value, options, codec.for(queue))
     const { name, rules } = queue
     const child = (sent: Awaited<typeof message>): OutgoingChild => ({ queue: { name, rules }, message: sent, ifDead })

@@ -25,14 +25,15 @@ import {
 } from '../../base/binary/headers.ts'
 import { checkedDuration, checkedDurationOrInfinity } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { Clock } from '../../base/time.ts'
 import type { Encoder } from '../../base/value/codec.ts'
 import { youngCopy } from '../../base/value/young-copy.ts'
 import type { DeduplicationMode, OutgoingMessage, OutgoingRecord } from '../../contract/contract.ts'
 import { CALL_OPTIONS } from '../data/call.ts'
+import { checkDate } from '../data/date.ts'
 import { checkBound, isWellFormed, malformedText } from '../data/key.ts'
 import { checkDefinition } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
+import type { MessageParts } from './parts.ts'
 import type { DeduplicateOptions, QueueDefinition, SendOptions } from './queue.ts'
 import { backoffHeader } from './retry.ts'
 import type { PublishOptions, TopicDefinition } from './topic.ts'
@@ -101,12 +102,16 @@ export function outgoingRecord<Value, Input>(
   return whenValid({ schema, codec }, value, `the record for '${name}'`, record)
 }
 
-/** Refuses a `ttl` or a `maxDelay` that ends before a message with these options is due. */
-export function checkDueInTime(options: SendOptions, clock: Clock, what = '`ttl`'): void {
+/** Checks `at`, and refuses a `ttl` or a `maxDelay` that ends before a message with these options is due. */
+export function checkDueInTime(
+  options: SendOptions,
+  { clock, log }: Pick<MessageParts, 'clock' | 'log'>,
+  what = '`ttl`',
+): void {
+  if (options.at !== undefined) checkDate('at', options.at, log)
   if (options.ttl === undefined && typeof options.deduplicate !== 'object') return
   const { ttl = Number.POSITIVE_INFINITY, delay = 0, at } = options
   const ttlMs = checkedDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
-  if (at !== undefined) checkTime('at', at)
   const wait = at === undefined ? checkedDuration('delay', delay, -LONGEST_MS) : at - clock.wallTime()
   const { maxDelay = wait } = deduplicationOf(options.deduplicate) ?? {}
   if (wait > maxDelay)

@@ -182,7 +182,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       ...ports,
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
       trimmer: new Trimmer({ ...ports, driver: untraced, log: parts.log }),
-      computations: new Computations(ports),
+      computations: lazy(() => new Computations(ports)),
       definitions: this.#definitionsOf(parts, { ...ports, driver: untraced }),
       engineClock: new EngineClock(clock, untraced),
       updates: new UpdateQueues(),

@@ -213,7 +213,7 @@ export interface Troupe extends DeprecatedCalls {
    * Acquires a lock, waiting in line if needed, and holds it until `release`. With `shared: true` the lock is shared
    * with other readers. Locks are not re-entrant: a process that asks again for a lock that it holds blocks itself.
    *
-   * Fails with `LOCKED` if `wait` is false and the lock is taken, and with `TIMEOUT` after 10,000 ms or the given
+   * Fails with `LOCKED` if `wait` is false and the lock is taken, and with `TIMEOUT` after 15,000 ms or the given
    * `timeout`.
    *
    * @example

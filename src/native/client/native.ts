@@ -9,6 +9,7 @@ import { Backup } from './backup/backup.ts'
 import { Restoration } from './backup/restore.ts'
 import { GuardedWrites } from './commit/guarded.ts'
 import { NativeLeases } from './lease/lease.ts'
+import { type NotedLease, revokeAll } from './lease/lease-notes.ts'
 import { NativeEventualMaps } from './map/eventual.ts'
 import { NativeMaps } from './map/maps.ts'
 import { ReadBackCheck } from './map/read-back.ts'
@@ -50,6 +51,8 @@ export interface NativeDriver extends CompleteDriver {
   readonly lastCall: LastCall
   /** Does what the option `notes` does, for a program that starts its node later. */
   keepNotes(file: NoteFile): void
+  /** Ends the leases of a dead program. */
+  revokeLeases(leases: readonly NotedLease[]): Promise<void>
 }
 
 /**
@@ -104,6 +107,7 @@ export function nativeDriver(options: NativeDriverOptions, router: Router = new 
     migration: new NativeMigration(router, queues, options.sizes),
     backups: backupsOf(backup, restoration),
     keepNotes: (file) => queues().keepNotes(file),
+    revokeLeases: (leases) => revokeAll(router, leases),
     outcome: (operationId: string, call: CallOptions): Promise<OperationOutcome> =>
       askOutcome(router, operationId, call),
     status: (call: CallOptions): Promise<ClusterStatus> => askStatus(router, call),

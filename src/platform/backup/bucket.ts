@@ -7,6 +7,7 @@ import { invalidArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { StoredFile } from '../../native/client/keeper/ports.ts'
 import { checkVersion } from '../system/library-versions.ts'
+import { cleanEnvironment } from '../system/variables.ts'
 import { BucketRequests, unfinished } from './bucket-requests.ts'
 import { type Ask, partBytesOf, type Store } from './store.ts'
 
@@ -19,7 +20,7 @@ export async function openBucket(settings: BackupSettings, ask: Ask): Promise<St
     const message = `${target} needs the package @aws-sdk/client-s3: install it beside troupe, with \`npm install @aws-sdk/client-s3\``
     throw new TroupeError('UNSUPPORTED', message, { cause })
   })
-  const { AWS_REGION, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL } = process.env
+  const { AWS_REGION, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL } = cleanEnvironment(process.env, /^AWS_/)
   const client = new sdk.S3({
     region: region ?? (AWS_REGION || 'us-east-1'),
     followRegionRedirects: true,
@@ -38,7 +39,8 @@ export async function openBucket(settings: BackupSettings, ask: Ask): Promise<St
 
 /** Reads the login from the variables whose names begin with `prefix`. */
 function loginIn(prefix: string, target: string): NonNullable<Sdk.S3ClientConfig['credentials']> {
-  const read = (name: string): string => process.env[`${prefix}_${name}`]?.trim() ?? ''
+  const variables = cleanEnvironment(process.env, new RegExp(`^${prefix}_`))
+  const read = (name: string): string => variables[`${prefix}_${name}`] ?? ''
   const missing = ['ACCESS_KEY_ID', 'SECRET_ACCESS_KEY'].find((name) => read(name) === '')
   if (missing !== undefined)
     throw invalidArgument(

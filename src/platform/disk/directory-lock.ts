@@ -2,7 +2,9 @@
 
 import { randomBytes } from 'node:crypto'
 import {
+  access,
   closeSync,
+  existsSync,
   fstatSync,
   linkSync,
   openSync,
@@ -53,11 +55,14 @@ export interface Invitation {
   readonly options: Readonly<Record<string, string | undefined>>
 }
 
+type ProcessState = 'alive' | 'gone' | 'unknown'
+
 const NAME = 'lock'
 /** How often a process asks for the kernel's lock: if the lock file names a running process, and if it does not. */
 const [FEW_ASKS, MOST_ASKS] = [10, 300]
 const ASK_MS: Millis = 10
-const TOUCH_MS: Millis = 2_000
+/** How often an owner looks whether its lock still exists, and at which of these looks it touches the lock (each 2 s). */
+const [WATCH_MS, WATCHES_A_TOUCH] = [500, 4]
 /** How long an owner uses the directory without checking its lock. After that time it checks the lock first. */
 const TRUST_MS: Millis = 4_000
 const LOOK_MS: Millis = 250
@@ -82,6 +87,17 @@ export function isLockFile(name: string): boolean {
 export function liveOwner(directory: string): Pick<Owner, 'pid' | 'invitation'> | undefined {
   const lock = readLockIn(directory)
   return lock !== undefined && ownerStateOf(lock, directory) === 'alive' ? lock.owner : undefined
+}
+
+/** Describes this process for `stateOfProcess`. */
+export function describeProcess(): string {
+  return JSON.stringify(self())
+}
+
+/** A process of another boot is unknown, because this machine may be a copy of the one on which it still runs. */
+export function stateOfProcess(description: string): ProcessState {
+  const owner = parse(description)
+  return owner?.boot === self().boot ? stateInThisBoot(owner) : 'unknown'
 }
 
 /** The state of a lock that did not change while it was watched. It may be taken over while it has this state. */
@@ -129,8 +145,9 @@ export class DirectoryLock {
   readonly #touching: NodeJS.Timeout
   #kernel: KernelLock | undefined
   #seenAt = performance.now()
+  #watches = 0
   #isReleased = false
-  /** Called once when another process has taken over the directory. */
+  /** Called once when the directory was deleted, or another process has taken it over. */
   onLost: (error: TroupeError) => void = () => {}
 
   /** Takes the lock of a directory. Throws `DIRECTORY_IN_USE` if another process has it. */
@@ -163,16 +180,18 @@ export class DirectoryLock {
     this.#path = join(directory, NAME)
     this.#kernel = kernel
     this.#text = text
-    this.#touching = setInterval(() => this.#touch(), TOUCH_MS)
+    this.#touching = setInterval(() => this.#watch(), WATCH_MS)
     this.#touching.unref()
   }
 
   /**
    * Checks that this process still has the lock. Call this before every operation on the directory. Throws
-   * `DIRECTORY_IN_USE` if this process has lost it.
+   * `DIRECTORY_IN_USE` or `DIRECTORY_UNUSABLE` if this process has lost it.
+   *
+   * @param trustMs for how long the last check counts
    */
-  check(): void {
-    if (performance.now() - this.#seenAt < TRUST_MS || this.#isReleased) return
+  check(trustMs: Millis = TRUST_MS): void {
+    if (performance.now() - this.#seenAt < trustMs || this.#isReleased) return
     const now = performance.now()
     // Touch the file, which shows a watching process that this one is alive. Other content means that another process
     // has the lock.
@@ -194,6 +213,11 @@ export class DirectoryLock {
     this.#kernel = undefined
   }
 
+  #watch(): void {
+    if (++this.#watches % WATCHES_A_TOUCH === 0) this.#touch()
+    else access(this.#path, (error) => hasCode(error, 'ENOENT') && this.#touch())
+  }
+
   #touch(): void {
     const now = performance.now()
     utimes(this.#path, new Date(), new Date(), () => {
@@ -206,6 +230,7 @@ export class DirectoryLock {
   }
 
   #lose(): void {
+    if (this.#seenAt === Number.NEGATIVE_INFINITY) return
     clearInterval(this.#touching)
     this.#seenAt = Number.NEGATIVE_INFINITY
     this.onLost(lost(this.#directory))
@@ -283,10 +308,18 @@ function readLock(path: string): LockContent | undefined {
 }
 
 function lost(directory: string): TroupeError {
+  if (!existsSync(directory))
+    return new TroupeError(
+      'DIRECTORY_UNUSABLE',
+      `the data directory ${directory} was deleted or moved while its node ran. The node stops, because nothing that it writes would last. End the program before you delete its data.`,
+      { details: { directory } },
+    )
+  const cause = existsSync(join(directory, NAME))
+    ? `this process was suspended, and another process has taken over its data directory ${directory}`
+    : `files of the data directory ${directory} were deleted, or another process has taken over the directory and ended`
   return new TroupeError(
     'DIRECTORY_IN_USE',
-    `this process was suspended, and another process has taken over its data directory ${directory}. This node ` +
-      'stops. Run only one process for each data directory.',
+    `${cause}. This node stops. Run only one process for each data directory, and end it before you delete its data.`,
     { details: { directory } },
   )
 }
@@ -317,7 +350,7 @@ function self(): Owner {
  *
  * @param kernel the kernel's lock, if the caller has it
  */
-function ownerStateOf({ owner }: LockContent, directory: string, kernel?: KernelLock): 'alive' | 'gone' | 'unknown' {
+function ownerStateOf({ owner }: LockContent, directory: string, kernel?: KernelLock): ProcessState {
   if (owner === undefined) return 'gone'
   if (owner.kernel === undefined) return processStateOf(owner, directory)
   if (!hasSameKernel(owner, directory)) return 'unknown'
@@ -343,10 +376,13 @@ function isKernelLockFree(directory: string): boolean {
   return true
 }
 
-function processStateOf(owner: Owner, directory: string): 'alive' | 'gone' | 'unknown' {
-  const me = self()
-  if (owner.boot !== me.boot) return isLocal(directory) ? 'gone' : 'unknown'
-  if (owner.namespace !== me.namespace) return 'unknown'
+function processStateOf(owner: Owner, directory: string): ProcessState {
+  if (owner.boot === self().boot) return stateInThisBoot(owner)
+  return isLocal(directory) ? 'gone' : 'unknown'
+}
+
+function stateInThisBoot(owner: Owner): ProcessState {
+  if (owner.namespace !== namespace()) return 'unknown'
   const found = processAt(owner.pid)
   const isAlive = found === undefined ? exists(owner.pid) : found.started === owner.started && !found.isZombie
   return isAlive ? 'alive' : 'gone'

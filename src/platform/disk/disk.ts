@@ -28,7 +28,7 @@ import { AppendedFile } from './appended-file.ts'
 import { whenFreeSync } from './busy-file.ts'
 import { allocatePages, DirectFile } from './direct-file.ts'
 import { type Abandoned, DirectoryLock, type Invitation, isLockFile } from './directory-lock.ts'
-import { directoryUnusable, diskFailed } from './disk-error.ts'
+import { directoryUnusable, diskFailed, hasCode } from './disk-error.ts'
 import { Fetches } from './fetches.ts'
 import { deleteFile, isDiscarded, recoverNames, renameFile } from './file-names.ts'
 import { makeDirectory } from './make-directory.ts'
@@ -120,7 +120,7 @@ export class DirectoryDisk implements Disk {
   }
 
   /**
-   * Sets the function that is called when another process has taken over the directory while this one was suspended.
+   * Sets the function that is called when the directory was deleted, or another process has taken it over.
    */
   onLost(listener: (error: TroupeError) => void): void {
     this.#lock.onLost = listener
@@ -248,6 +248,8 @@ export class DirectoryDisk implements Disk {
       this.#lock.check()
       return action()
     } catch (error) {
+      // A missing file may mean that the whole directory is gone.
+      if (hasCode(error, 'ENOENT')) this.#lock.check(0)
       throw diskFailed(name, error)
     }
   }

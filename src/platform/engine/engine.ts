@@ -71,5 +71,5 @@ const EXIT_INTERNAL = 70
 /** The exit code of a process whose engine stopped, or could not start, with this error. */
 export function exitCodeOf(error: unknown): number {
   if (isTroupeError(error, 'VERSION_SKEW', 'WRONG_CLUSTER', 'DIRECTORY_IN_USE')) return EXIT_SETTINGS
-  return isTroupeError(error, 'DISK_FAILED', 'DATA_DAMAGED') ? EXIT_DISK : EXIT_INTERNAL
+  return isTroupeError(error, 'DISK_FAILED', 'DATA_DAMAGED', 'DIRECTORY_UNUSABLE') ? EXIT_DISK : EXIT_INTERNAL
 }

@@ -7,7 +7,7 @@ import { clearTimeout, setTimeout } from 'node:timers'
 import { pathToFileURL } from 'node:url'
 import { type Worker, workerData } from 'node:worker_threads'
 import type { ValuesOption } from '../../api/data/values.ts'
-import { unstorable } from '../../api/message/effects.ts'
+import { lostResult } from '../../api/message/lost-result.ts'
 import type { QueueMessage } from '../../api/message/queue.ts'
 import type { HandlerContext } from '../../api/message/worker/handler.ts'
 import { badArgument, invalidArgument } from '../../base/argument.ts'
@@ -118,7 +118,7 @@ class HandlerThreads {
 
   #resultOf(outcome: Outcome): unknown {
     const value = this.#exchange.read(outcome)
-    return outcome.thrown === undefined ? value : unstorable(value)
+    return outcome.thrown === undefined ? value : lostResult(value)
   }
 
   async #answer(thread: Worker, { id, method, value }: ContextCall, context: HandlerContext): Promise<void> {

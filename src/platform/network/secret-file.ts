@@ -35,7 +35,11 @@ function secretsIn(file: Buffer, path: string): readonly Uint8Array[] {
 }
 
 function linesOf(text: string): readonly Uint8Array[] {
-  return text.split(/\r?\n/).flatMap((line) => (line === '' ? [] : [new TextEncoder().encode(line)]))
+  return text.split(/\r?\n/).flatMap((line) => {
+    const bytes = new TextEncoder().encode(line)
+    // Earlier versions take each long line for a secret, even one that looks like a comment.
+    return bytes.length < LEAST_SECRET_BYTES && /^\s*(#|$)/.test(line) ? [] : [bytes]
+  })
 }
 
 function checked(secrets: readonly Uint8Array[], path: string): readonly Uint8Array[] {
@@ -44,7 +48,7 @@ function checked(secrets: readonly Uint8Array[], path: string): readonly Uint8Ar
   const given = secrets.map(({ length }) => `${length} bytes`).join(', ') || 'no lines'
   throw new TroupeError(
     'INVALID_ARGUMENT',
-    `\`secretFile\` must be a file with one or two lines of at least ${LEAST_SECRET_BYTES} bytes, and ${path} has ${given}`,
+    `\`secretFile\` must be a file with one or two lines of at least ${LEAST_SECRET_BYTES} bytes, and ${path} has ${given}: remove comments and other lines`,
   )
 }
 

@@ -7,6 +7,7 @@ import { type CollectorOptions, NO_EXPORTS } from '../../telemetry/export/settin
 import type { Log } from '../../telemetry/log/log.ts'
 import { programName } from '../../telemetry/span.ts'
 import { COMMAND } from '../system/command.ts'
+import { cleanEnvironment } from '../system/variables.ts'
 import { hasTracerProvider, openTelemetry } from './otel.ts'
 import { type OtelSettings, readOtel } from './settings.ts'
 
@@ -25,7 +26,7 @@ export class ProgramTelemetry {
   /** @param log learns the name of the program's node */
   constructor(options: CollectorOptions, log: Pick<Log, 'node'>) {
     this.hasOption = (options.otlp ?? options.zipkin) !== undefined
-    const otel = readOtel(process.env, options, hasTracerProvider(openTelemetry()))
+    const otel = readOtel(cleanEnvironment(process.env), options, hasTracerProvider(openTelemetry()))
     this.otel = COMMAND.isClient && !this.hasOption ? { ...otel, exports: NO_EXPORTS, warnings: [] } : otel
     const [, entry = 'node'] = process.argv
     this.service = otel.resource['service.name'] || (COMMAND.isRunning ? 'troupe' : basename(entry, extname(entry)))

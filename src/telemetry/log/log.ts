@@ -25,6 +25,7 @@ export class Log {
   readonly #show: LogSink
   readonly #exports: LogSink[] = []
   readonly #keepers: LogSink[] = []
+  readonly #added = new Set<string>()
 
   constructor(ports: LogPorts, show: LogSink = () => {}) {
     this.#ports = ports
@@ -67,6 +68,11 @@ export class Log {
   add(report: LogReport): void {
     if (!this.isEnabled(report.module, report.level)) return
     this.pass({ time: this.#ports.wallTime(), ...report, message: redactText(report.message) })
+  }
+
+  /** Adds only the first report with its code and this key. Keys must be few, so never take them from data. */
+  addOnce(key: string, report: LogReport): void {
+    if (this.#added.size < this.#added.add(`${report.code} ${key}`).size) this.add(report)
   }
 
   /** Passes on an event of another thread, which has a level and is redacted already. */

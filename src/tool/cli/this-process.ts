@@ -4,6 +4,7 @@ import type { OpenOptions } from '../../api/runtime/options.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { COMMAND } from '../../platform/system/command.ts'
 import { signalCounter } from '../../platform/system/stop.ts'
+import { cleanEnvironment } from '../../platform/system/variables.ts'
 import { VERSION } from '../../platform/system/version.ts'
 import { secretIn } from './client/client-command.ts'
 import { localAddresses } from './client/local-cluster.ts'
@@ -69,8 +70,16 @@ function localFinder(): Terminal['localAddresses'] {
   return () => (found ??= localAddresses())
 }
 
+/** Changes the environment itself, so that all commands and their child processes read the same variables. */
+function cleanVariables(): void {
+  const clean = cleanEnvironment(process.env)
+  for (const name of Object.keys(process.env)) if (!(name in clean)) delete process.env[name]
+  for (const [name, text] of Object.entries(clean)) if (process.env[name] !== text) process.env[name] = text
+}
+
 /** @param program the file of the `troupe` command */
 export async function runInThisProcess(program: string): Promise<void> {
+  cleanVariables()
   const terminal = terminalOf(program)
   COMMAND.isRunning = true
   ignoreStreamErrors()

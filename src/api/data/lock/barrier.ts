@@ -132,11 +132,18 @@ export async function once<Result>(
   const end = { signal, deadline: parts.clock.now() + timeout, outcome: 'unknown' } as const
   const map = new MapHandle(results, parts)
   const known = await retryOutages(parts, options, (call) => map.get(name, call))
-  if (known !== undefined) return known.value.result as Result
+  const resultIn = (kept: { readonly result?: unknown }): Result => {
+    const message =
+      'the result of a task of `once` could not be stored, so this caller gets undefined: return plain data of at most 1 MiB, or nothing'
+    if (!('result' in kept))
+      parts.log?.addOnce('once', { level: 'warn', module: 'program', code: 'CONTENT_DROPPED', message })
+    return kept.result as Result
+  }
+  if (known !== undefined) return resultIn(known.value)
   const turn = acquireLock(parts, `troupe/once/${name}`, { ...options, timeout })
   const done = useHeld(turn, async () => {
     const earlier = await retryOutages(parts, {}, (call) => map.get(name, call))
-    return earlier === undefined ? keep(parts, map, name, await task()) : (earlier.value.result as Result)
+    return earlier === undefined ? keep(parts, map, name, await task()) : resultIn(earlier.value)
   })
   // A caller that stops waiting does not end the task: the task keeps the lock, and its result counts.
   return within(done, `the task of '${name}'`, end, parts)

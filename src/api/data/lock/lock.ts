@@ -30,7 +30,7 @@ export interface LockOptions extends CallOptions<Duration> {
   readonly lockDelay?: Duration
   /**
    * Whether the call waits for the lock; default true. If false, the call fails with `LOCKED` when the lock is held.
-   * `timeout` bounds the wait.
+   * `timeout` bounds the wait, and is `'15s'` by default.
    */
   readonly wait?: boolean
   /** A value of up to 1 KiB by which others recognise the holder, in `observe` and `locks`. */
@@ -124,6 +124,8 @@ export interface LockParts {
 }
 
 const TTL_MS: Millis = 10_000
+/** The default wait outlasts the default ttl, so that it gets the lock of a dead holder. */
+const WAIT_MS: Millis = 15_000
 /** A lock without a `value` stores an object with only this member, which has the name of its program. */
 const PROGRAM = 'troupe/program'
 const LEAST_TTL_MS: Millis = 1000
@@ -182,7 +184,7 @@ export async function acquire(
     wait = true,
     value = program === undefined ? null : { [PROGRAM]: program.name },
     signal,
-    timeout,
+    timeout = wait ? WAIT_MS : undefined,
   } = options
   const ttlMs = checkedDuration('ttl', ttl, LEAST_TTL_MS)
   const lockDelayMs = checkedDuration('lockDelay', lockDelay, 0, LOCK_DELAY_LIMIT_MS)

@@ -112,7 +112,7 @@ export interface HandleParts extends TimePorts {
   readonly unfinished?: UnfinishedWrites
   readonly writes: WriteQueues
   readonly trimmer: Trimmer
-  readonly computations: Computations
+  readonly computations: () => Computations
   /** Whether an update begins with the value that this program wrote last, instead of reading the key. */
   readonly isGuessing?: boolean
 }
@@ -301,7 +301,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
       const expiry = expiryOf(this.#definition, options, this.#parts.driver)
       const end = endOfCall(this.#parts, options)
       const { computations, trimmer } = this.#parts
-      return computations
+      return computations()
         .remember({
           map: this.name,
           key,

@@ -1,12 +1,13 @@
 /** One run of a handler: its `self`, which collects all changes until the handler returns. */
 
-import { badArgument, checkTime, invalidArgument, refuseUnknownOptions, unknownName } from '../../../base/argument.ts'
+import { badArgument, invalidArgument, refuseUnknownOptions, unknownName } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { ExpiryOptions, TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import type { EngineClock } from '../../data/engine-clock.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
 import { EffectBuffer, type EffectParts, idempotencyKeyOf } from '../../message/effects.ts'
@@ -351,7 +352,7 @@ export class EntityRun implements EntitySelf<unknown> {
       return { at: first }
     }
     if (at !== undefined) {
-      checkTime('at', at)
+      checkDate('at', at, this.#parts.log)
       return { at }
     }
     return { delay: checkedDuration('delay', delay ?? 0) }

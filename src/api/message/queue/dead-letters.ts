@@ -6,7 +6,6 @@ import {
   checkFlag,
   checkFunction,
   checkIntegerOrInfinity,
-  checkTime,
   invalidArgument,
 } from '../../../base/argument.ts'
 import type { Duration } from '../../../base/duration.ts'
@@ -14,7 +13,9 @@ import type { WallMillis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, DeathReason, InspectedMessage } from '../../../contract/contract.ts'
+import type { Log } from '../../../telemetry/log/log.ts'
 import { type Checked, callOf } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import { isPromise } from '../../data/waiting.ts'
 import { decodeFailure, type FailureRecord } from '../failure-record.ts'
 import { checkHeaders } from '../outgoing.ts'
@@ -102,14 +103,14 @@ export interface SweepPorts {
   readonly change: (letters: readonly InspectedMessage[], options: CallOptions) => Promise<number>
 }
 
-export function checkDeadLetterOptions(options: DeadLetterOptions): void {
+export function checkDeadLetterOptions(options: DeadLetterOptions, log: Log | undefined): void {
   const { reason, key, error, headers, diedAfter, diedBefore, filter, after, limit, dryRun, onProgress } = options
   if (reason !== undefined) checkChoice('reason', reason, REASONS)
   if (key !== undefined && typeof key !== 'string') throw badArgument('key', 'a string', key)
   if (error !== undefined && typeof error !== 'string') throw badArgument('error', 'a string', error)
   if (headers !== undefined) checkHeaders(headers)
-  if (diedAfter !== undefined) checkTime('diedAfter', diedAfter)
-  if (diedBefore !== undefined) checkTime('diedBefore', diedBefore)
+  if (diedAfter !== undefined) checkDate('diedAfter', diedAfter, log)
+  if (diedBefore !== undefined) checkDate('diedBefore', diedBefore, log)
   if (filter !== undefined) checkFunction('filter', filter)
   if (after !== undefined && typeof after !== 'string') throw badArgument('after', 'the id of a dead letter', after)
   if (limit !== undefined) checkIntegerOrInfinity('limit', limit, 0)

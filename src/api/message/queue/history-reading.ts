@@ -5,13 +5,13 @@ import {
   checkChoice,
   checkFunction,
   checkIntegerOrInfinity,
-  checkTime,
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { isDecimal } from '../../../base/value/bigint-text.ts'
 import type { Position, ReadRecord } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, type Checked, callOf, checkedCall, checkSignal } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import { isPromise } from '../../data/waiting.ts'
 import type { FinishedMessage, HistoryOptions, HistoryTopics, QueueEvent, QueueEventOptions } from '../history.ts'
 import { checkHeaders } from '../outgoing.ts'
@@ -47,7 +47,7 @@ export function readHistory(parts: MessageParts, find: Find, given: HistoryOptio
     if (options[name] !== undefined && typeof options[name] !== 'string')
       throw badArgument(name, 'a string', options[name])
   }
-  for (const name of TIMES) if (options[name] !== undefined) checkTime(name, options[name])
+  for (const name of TIMES) if (options[name] !== undefined) checkDate(name, options[name], parts.log)
   if (state !== undefined) checkChoice('state', state, ['completed', 'dead'])
   if (headers !== undefined) checkHeaders(headers)
   if (filter !== undefined) checkFunction('filter', filter)

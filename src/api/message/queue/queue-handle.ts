@@ -7,7 +7,6 @@ import {
   checkInteger,
   checkIntegerOrInfinity,
   checkIterable,
-  checkTime,
   invalidArgument,
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
@@ -25,7 +24,6 @@ import { forWriter } from '../../../call/unfinished-writes.ts'
 import type {
   CallOptions,
   Delivery,
-  Flows,
   InspectedMessage,
   NamedQueue,
   NamedQueueStats,
@@ -48,6 +46,7 @@ import {
   fencedCallOf,
   NO_OPTIONS,
 } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import { checkBound } from '../../data/key.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { validate } from '../../data/schema.ts'
@@ -79,6 +78,7 @@ import {
 import { readEvents, readHistory } from './history-reading.ts'
 import type { InspectedQueueMessage, MessageName } from './inspected-message.ts'
 import { receivedMessage, Unsettled } from './received.ts'
+import { awaitResult } from './result-wait.ts'
 import type {
   PeekOptions,
   ReceivedMessage,
@@ -144,7 +144,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     try {
       const options = checkedCall('queue.send', given, SEND_OPTIONS)
       checkFence(options.fence)
-      checkDueInTime(options, this.#parts.clock)
+      checkDueInTime(options, this.#parts)
       if (this.#definition.history !== undefined) this.#parts.histories().use(this.#definition)
       const { queues } = this.#parts.driver
       const message = outgoingMessage(this.#definition, value, options, this.#largeCodec)
@@ -197,18 +197,22 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     const options = checkedCall('queue.request', given, SEND_OPTIONS)
     const { clock, driver } = this.#parts
     refuseWithin(driver, '`queue.request`, whose result would need the commit,')
-    const { flows } = driver
+    // A driver without results refuses here, before the message is sent.
+    void driver.flows
     const { timeout = DEFAULT_TIMEOUT_MS, signal, headers } = options
     const deadline = clock.now() + timeout
     const { id } = await this.send(value, { ...options, timeout, headers: { ...headers, [REQUEST_HEADER]: '1' } })
     const answered = this.#parts.requesting?.(this.#definition.name)
     try {
       const left = Math.max(1, deadline - clock.now())
-      return await this.#valid(id, await this.#result(flows, id, { timeout: left, ...(signal && { signal }) }))
+      return await this.#valid(
+        id,
+        await awaitResult(this.#parts, this.name, id, { timeout: left, ...(signal && { signal }) }),
+      )
     } catch (error) {
       // The message was sent, and only the wait for its result has failed. If the error said "nothing has changed", the
       // caller would send the message again.
-      if (isTroupeError(error, 'DEAD_LETTER', 'NOT_FOUND', 'VALIDATION'))
+      if (isTroupeError(error, 'DEAD_LETTER', 'NOT_FOUND', 'VALIDATION', 'UNSERIALIZABLE', 'TOO_LARGE'))
         throw new TroupeError(error.code, error.message, { details: error.details, cause: error, outcome: 'unknown' })
       const why = messageOf(error)
       throw new TroupeError(
@@ -225,7 +229,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     const options = checkedCall('queue.result', given, CALL_OPTIONS)
     const known = await this.#idOf(id, options)
     if (known === undefined) return undefined
-    const result = await this.#result(this.#parts.driver.flows, known, options)
+    const result = await awaitResult(this.#parts, this.name, known, options)
     return result === undefined ? undefined : this.#valid(known, result)
   }
 
@@ -238,7 +242,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     // Read all values first, so that nothing is sent if the iterable throws.
     const all = Array.from(values)
     checkDeduplicated(all.length, options)
-    checkDueInTime(options, this.#parts.clock)
+    checkDueInTime(options, this.#parts)
     const key = this.#orderingKey(options)
     return sendAll(all, {
       held: key === '' ? undefined : this.#parts.sends.hold(this.name, key),
@@ -360,7 +364,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     given: CallOptions<Duration> = NO_OPTIONS,
   ): Promise<boolean> {
     const options = checkedCall('queue.move', given, CALL_OPTIONS)
-    checkTime('at', to?.at)
+    checkDate('at', to?.at, this.#parts.log)
     const { messages } = this.#parts.driver
     return this.#onMessage(id, options, (known) => messages.move(this.name, known, { dueAt: to.at }, options))
   }
@@ -411,7 +415,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   async purge(what: 'waiting' | 'dead' | 'all' = 'waiting', given: DeadLetterOptions = NO_OPTIONS): Promise<number> {
     const options = checkedCall('queue.purge', given, PURGE_OPTIONS)
     checkChoice('what', what, ['waiting', 'dead', 'all'])
-    checkDeadLetterOptions(options)
+    checkDeadLetterOptions(options, this.#parts.log)
     const selecting = DEAD_LETTER_OPTIONS.filter((name) => Reflect.get(options, name) !== undefined)
     const { queueAdmin, name } = this.#parts.driver
     if (what === 'dead' && selecting.length > 0) return this.#forget(options)
@@ -440,7 +444,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
 
   async redrive(given: RedriveOptions = NO_OPTIONS): Promise<number> {
     const options = checkedCall('queue.redrive', given, REDRIVE_OPTIONS)
-    checkDeadLetterOptions(options)
+    checkDeadLetterOptions(options, this.#parts.log)
     const { ids, to, ...selection } = options
     if (ids !== undefined) return this.#redriveIds(ids, options)
     if (to === undefined) {
@@ -528,13 +532,6 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
 
   #checked<Valid>(promised: Promise<Valid>): { readonly promised: Promise<Valid>; readonly what: string } {
     return { promised, what: `the schema of '${this.name}'` }
-  }
-
-  async #result(flows: Flows, id: string, options: CallOptions): Promise<unknown> {
-    const stored = await flows.result(this.name, id, options)
-    const result = stored && this.#parts.codec.decode(stored)
-    if (result === undefined) this.#parts.returned.missed(this.name)
-    return result
   }
 
   #valid(id: string, result: unknown): Result | Promise<Result> {

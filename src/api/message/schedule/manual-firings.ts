@@ -1,6 +1,6 @@
 /** Sends the messages of a schedule by hand: one now, or those of times that have passed. */
 
-import { checkTime, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Duration } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
@@ -8,6 +8,7 @@ import { inSteps } from '../../../call/steps.ts'
 import type { CallOptions, OutgoingMessage, ScheduleStatus, Sent } from '../../../contract/contract.ts'
 import { dueTimeOf, firingOf } from '../../../contract/convention/schedule.ts'
 import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import type { MessageParts } from '../parts.ts'
 import { timesOf } from './firing-times.ts'
 import { checkNames } from './schedule.ts'
@@ -54,8 +55,8 @@ export async function backfill(
   refuseUnknownOptions('the range of a backfill', range, RANGE_OPTIONS)
   const now = parts.clock.wallTime()
   const { from, until = now } = range
-  checkTime('from', from)
-  checkTime('until', until)
+  checkDate('from', from, parts.log)
+  checkDate('until', until, parts.log)
   const last = Math.min(until, now)
   if (from > last)
     throw invalidArgument(`\`from\` must not be after \`until\` or in the future, got ${from}, which is after ${last}`)

@@ -6,6 +6,7 @@ import { checkedDuration, type Duration, millisOf } from '../../../base/duration
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ScheduleRule, ScheduleStatus } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import { checkBound } from '../../data/key.ts'
 import { whenValid } from '../../data/schema.ts'
 import { afterwards } from '../../data/waiting.ts'
@@ -120,6 +121,7 @@ export async function setSchedule<Value, Input>(
   checkChoice('overlap', overlap, OVERLAPS)
   if (until !== undefined) checkTime('until', until)
   const rule = ruleOf(time)
+  if ('from' in rule && rule.from !== undefined) checkDate('from', rule.from, parts.log)
   const { name, rules, schema } = definition
   const { schedules } = parts.driver
   const codec = parts.codec.for(definition)

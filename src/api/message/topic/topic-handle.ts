@@ -6,7 +6,6 @@ import {
   checkFunction,
   checkInteger,
   checkIterable,
-  checkTime,
   invalidArgument,
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
@@ -29,6 +28,7 @@ import type {
   RecordBatch,
 } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkedCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import { checkBound } from '../../data/key.ts'
 import { unreadable } from '../../data/schema.ts'
 import { orderlyEnd } from '../../data/stream.ts'
@@ -254,7 +254,7 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     if (position === 'earliest' || position === 'latest') return
     if (typeof position === 'object' && position !== null) {
       if ('time' in position) {
-        checkTime('time', position.time)
+        checkDate('time', position.time, this.#parts.log)
         return
       }
       if (position.offsets instanceof Map) {

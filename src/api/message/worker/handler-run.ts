@@ -20,6 +20,7 @@ import type { ValuesOption } from '../../data/values.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import { EffectBuffer, idempotencyKeyOf } from '../effects.ts'
 import { outcomeOf } from '../flow.ts'
+import { keptResult } from '../lost-result.ts'
 import { NO_HEADERS } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueMessage } from '../queue.ts'
@@ -198,7 +199,7 @@ export class HandlerRun implements HandlerContext {
     return publicCall(async () => {
       const { driver, codec } = this.#parts
       const results = await driver.flows.children(this.#queue.name, this.delivered.id, {})
-      return results.map((result) => (result === undefined ? undefined : codec.decode(result)))
+      return results.map((result) => (result === undefined ? undefined : keptResult(codec.decode(result))))
     })
   }
 

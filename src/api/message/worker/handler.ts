@@ -73,8 +73,8 @@ export interface HandlerContext<Result = unknown> {
    * Stores a result, which `queue.result`, `queue.request`, `inspect` and a flow can read. The result is kept for
    * `retention`, by default a day.
    *
-   * If the result cannot be stored, or is too large for the flow that waits for it (64 KiB), an `Error` is stored in
-   * its place, and the message is done nevertheless.
+   * If the result cannot be stored, or is too large for the flow that waits for it (64 KiB), the message is done
+   * nevertheless. `queue.request`, `queue.result` and `context.children` then reject with the reason.
    */
   result(
     this: void,

@@ -43,7 +43,7 @@ export class ByLabel {
 
   constructor(parts: WorkflowParts, commanderOf: (name: string) => Commander, action: RunAction, given: RunSelection) {
     const options = checkedCall(`workflows.${action}`, given, OPTIONS)
-    this.#search = checkedSearch(options)
+    this.#search = checkedSearch(options, parts)
     if (this.#search.labels.length === 0)
       throw badArgument('labels', "at least one label, such as { customer: 'ann' }", options.labels)
     checkEngine(parts)

@@ -12,6 +12,7 @@ import { compareKeys } from '../../../base/key/key-order.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, callOf, checkedCall, checkSignal } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import { endOfPrefix } from '../../data/key.ts'
 import { orderlyEnd } from '../../data/stream.ts'
 import { checkOwnership } from '../../entity/call/router.ts'
@@ -54,9 +55,9 @@ export interface Search extends Pick<RunListOptions, 'workflow' | 'from' | 'unti
   readonly index: Index
 }
 
-export function checkedSearch(options: RunListOptions): Search {
+export function checkedSearch(options: RunListOptions, { log }: WorkflowParts): Search {
   const states = statesOf(options)
-  for (const name of ['from', 'until'] as const) if (options[name] !== undefined) checkTime(name, options[name])
+  for (const name of ['from', 'until'] as const) if (options[name] !== undefined) checkDate(name, options[name], log)
   const labels = labelsOf(options)
   const index = labels[0] === undefined ? ALL_RUNS : { map: LABEL_INDEX, prefix: labelPrefix(labels[0]) }
   return { ...options, states, labels, index }
@@ -71,7 +72,7 @@ export function checkEngine({ driver }: Parts): void {
 
 export async function* listRuns(parts: WorkflowParts, given: RunListOptions): AsyncGenerator<RunSummary> {
   const options = checkedCall('workflows.list', given, LIST_OPTIONS)
-  const { workflow, states, index, labels } = checkedSearch(options)
+  const { workflow, states, index, labels } = checkedSearch(options, parts)
   const { after, limit = Number.POSITIVE_INFINITY } = options
   checkIntegerOrInfinity('limit', limit, 0)
   if (after !== undefined) checkPosition(after)

@@ -9,6 +9,8 @@ import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { WallMillis } from '../../../base/time.ts'
+import type { Log } from '../../../telemetry/log/log.ts'
+import { checkDate } from '../../data/date.ts'
 import { validate } from '../../data/schema.ts'
 import { LONG_HISTORY, OPEN_CALLS_LIMIT, RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
 import type { ErrorClass, WorkflowDefinition } from '../definition/workflow.ts'
@@ -76,6 +78,7 @@ export interface ReplayPorts {
   readonly strayed?: () => void
   readonly load: (value: LargeValue) => Promise<Uint8Array>
   readonly warn?: RulePorts['warn']
+  readonly log?: Log | undefined
   readonly frozenRules: (version: number, ports: RulePorts) => Rules
 }
 
@@ -263,6 +266,7 @@ export class Replay implements Calls {
         'TOO_LARGE',
         `a run may wait for at most ${OPEN_CALLS_LIMIT} calls at once: make them in batches`,
       )
+    if (details.isDated === true) checkDate('run.sleep', details.until ?? 0, this.#ports.log)
     return this.#begin(kind, name, scope, details)
   }
 

@@ -122,6 +122,8 @@ export class NativeLeases implements LeaseFacet {
     const { lease, granted } = SessionLease.begin(this.#router, this.#shardOf(name), known.ttlFor(ttl), call)
     // Only the locks of entities share a beat. An application may have so many that their burst would block the program.
     if (pauseLimit !== undefined) lease.beat = this.#beat
+    // The requests of a dead holder may still be on their way, so its lock must expire for `lockDelay` to begin.
+    if (lockDelay === 0) lease.note()
     granted.then(
       () => known.granted(clock.now() - begun),
       () => {},

@@ -13,10 +13,10 @@ import type { Renewals } from '../route/renewer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream } from '../stream/shard-stream.ts'
 import { KEEP_ALIVE } from './delegation.ts'
+import { REVOKE } from './lease-notes.ts'
 
 const GRANT = commandVerb(LEASE_COMMAND.grant)
-/** A lease may be revoked twice, so the command needs no session and may be sent again. */
-const REVOKE: Verb<Done> = { ...commandVerb(LEASE_COMMAND.revoke), isWrite: false, isRelease: true }
+const RELEASE: Verb<Done> = { ...REVOKE, isRelease: true }
 
 /**
  * The part of the ttl by which the owner gives up earlier than the cluster, as a margin for clocks of different speed.
@@ -43,6 +43,7 @@ export class SessionLease implements Subscriber {
   #sentAt: Millis
   #renewals: Renewals | undefined
   #timer: Timer | undefined
+  #forget: (() => void) | undefined
   #isEnded = false
   #isTied = false
   /** Shows the leader that the holder of a tied lease is connected. */
@@ -77,7 +78,13 @@ export class SessionLease implements Subscriber {
   static async grant(router: Router, shard: number, ttl: Millis, options: CallOptions): Promise<SessionLease> {
     const { lease, granted } = SessionLease.begin(router, shard, ttl, options)
     await granted
+    lease.note()
     return lease
+  }
+
+  /** Lets the next program on this data directory end the lease, if this process dies. */
+  note(): void {
+    if (!this.#isEnded) this.#forget = this.#router.options.leaseNotes?.add(this)
   }
 
   /**
@@ -180,7 +187,7 @@ export class SessionLease implements Subscriber {
   }
 
   async #revoke(options: CallOptions): Promise<void> {
-    await this.#router.ask(REVOKE, this.shard, options, (writer) => encodeLease(writer, this.id))
+    await this.#router.ask(RELEASE, this.shard, options, (writer) => encodeLease(writer, this.id))
     this.#isGone = true
   }
 
@@ -267,6 +274,7 @@ export class SessionLease implements Subscriber {
     this.#isEnded = true
     this.#router.subscribers.delete(this)
     this.#presence?.end()
+    this.#forget?.()
     this.#timer?.cancel()
     if (this.#renewals !== undefined) this.#renewals.isEnded = true
   }

@@ -13,6 +13,7 @@ import type { Meters } from '../../../telemetry/metric/meters.ts'
 import { LEVEL_0_3 } from '../../format/command/level.ts'
 import type { Reply } from '../../format/wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology, TROUBLE } from '../../format/wire/topology.ts'
+import type { LeaseNotes } from '../lease/lease-notes.ts'
 import { Bodies, type Encode } from './body.ts'
 import type { Bundler } from './bundle.ts'
 import { closedError, closeError, replacedCluster, unknownOutcome } from './failure.ts'
@@ -49,6 +50,8 @@ export interface RouterOptions extends TimePorts {
   readonly failed?: AbortSignal | undefined
   /** Renews the locks and memberships that have a `pauseLimit`. The driver closes it. */
   readonly renewer?: Renewer | undefined
+  /** Lets the next program end the leases of this one, if this one dies. */
+  readonly leaseNotes?: LeaseNotes | undefined
   /** Prints warnings, such as one about changed rules of a queue. */
   readonly warn?: ((message: string) => void) | undefined
   /** Counts the calls of the application. */

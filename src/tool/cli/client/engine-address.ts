@@ -3,6 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { markedEncoding } from '../../../base/value/encoding.ts'
+import { withHome } from '../../../platform/system/variables.ts'
 
 export interface EngineAddress {
   /** The part before `://`, in lower case. */
@@ -88,7 +90,8 @@ function readValue(name: string, written: string): unknown {
 
 function contentOf(name: string, file: string): string {
   try {
-    return readFileSync(file, 'utf8').replace(/\r?\n$/, '')
+    const bytes = readFileSync(withHome(file))
+    return new TextDecoder(markedEncoding(bytes)).decode(bytes).replace(/(\r?\n)+$/, '')
   } catch (error) {
     const what = PRIVATE.test(name) ? 'the file' : `the file ${file}`
     const { code } = error as NodeJS.ErrnoException

@@ -1,5 +1,6 @@
 /** Routes that wait for the result of a message. */
 
+import { keptResult } from '../../../api/message/lost-result.ts'
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import { defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
@@ -66,7 +67,7 @@ function resultAnswer({ id, state, result, progress, lastError, death }: Inspect
   return {
     id,
     state,
-    ...replyAnswer(result),
+    ...replyAnswer(keptResult(result)),
     ...defined({ progress: optionalJson(progress), error: lastError, death }),
   }
 }

@@ -60,7 +60,7 @@ export const SEND_ROUTES: Routes = {
       const checked = readEach('messages', body.messages, (json) => {
         const message = readMessage(json)
         const [value, how] = [sentValue(message, 'a message'), { ...sentOptions(message, header), ...options }]
-        checkDueInTime(how, clock)
+        checkDueInTime(how, { clock })
         return checkedAs(outgoingMessage(definition, value, how, LARGE_CODEC), () =>
           queue.send(value, how).then(sentAnswer),
         )

@@ -115,12 +115,12 @@ test('`withLock` returns the result of its function even if it fails to release 
 
 describe('the task of once', () => {
   test('if the result of a `once` task cannot be stored, the task does not run again, and only its caller gets the result', async () => {
-    const { troupe } = openWorld()
+    const { troupe, warnings } = openWorld()
     let runs = 0
     const migrate = (): unknown => ({ count: ++runs, parse: () => 1 })
     expect(await troupe.once('o', migrate)).toMatchObject({ count: 1 })
     expect(await troupe.once('o', migrate)).toBeUndefined()
-    expect(runs).toBe(1)
+    expect([runs, warnings]).toEqual([1, [expect.stringContaining('could not be stored')]])
   })
 
   test('if storing the result of a `once` task fails for a moment, the result is stored later and the task does not run again', async () => {

@@ -4,13 +4,14 @@ import { setFlagsFromString } from 'node:v8'
 import { isLoopback } from '../../../../api/runtime/address.ts'
 import { giveNotice } from '../../../../api/runtime/health.ts'
 import { FORMER_NAMES, OPTIONS, type OptionName } from '../../../../api/runtime/option-table.ts'
-import { type Environment, parseOptions, type Settings } from '../../../../api/runtime/options.ts'
+import type { Environment, Settings } from '../../../../api/runtime/options.ts'
 import { checkedDuration } from '../../../../base/duration.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { aborted } from '../../../../call/aborts.ts'
 import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
 import { ProcessLog } from '../../../../platform/log/process-log.ts'
+import { readSettings, warnOfSettings } from '../../../../platform/settings.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
 import { STOP_NOTICE_MS } from '../../../../platform/system/stop.ts'
 import { startTelemetry } from '../../../../platform/telemetry/telemetry.ts'
@@ -84,12 +85,13 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   setFlagsFromString(HEAP_GROWTH)
   // Ignore TROUPE_CONNECT and TROUPE_ENGINE, which are for other commands in the same shell.
   const environment = { ...terminal.environment, TROUPE_CONNECT: undefined, TROUPE_ENGINE: undefined }
-  const settings = parseOptions(optionsOf(line, environment), environment)
+  const settings = readSettings(optionsOf(line, environment), environment)
   const stopMs =
     line.milliseconds('stop-timeout') ??
     checkedDuration('POD_STOP_TIMEOUT', terminal.environment.POD_STOP_TIMEOUT || DEFAULT_DRAIN_MS)
   const stop = terminal.interruption()
   const log = new ProcessLog(settings)
+  warnOfSettings(settings, log)
   const telemetry = startTelemetry(settings, log)
   // Load the engine only here: other commands start faster without it.
   const { startInlineEngine } = await import('../../../../platform/engine/inline-engine.ts')

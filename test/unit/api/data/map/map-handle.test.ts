@@ -1,3 +1,4 @@
+import { lazy } from '../../../../../src/base/lazy.ts'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { z } from 'zod'
@@ -32,7 +33,7 @@ const ports = {
 const unused = {
   random: ports.random,
   trimmer: new Trimmer({ ...ports, closed: ending }),
-  computations: new Computations({ ...ports, codec, closed: ending }),
+  computations: lazy(() => new Computations({ ...ports, codec, closed: ending })),
 }
 
 function handleOf<Value, Input>(

@@ -8,8 +8,8 @@ import { ValueCodec } from '../../../../../src/base/value/codec.ts'
 import type { Delivered, Effect } from '../../../../../src/contract/contract.ts'
 import { openWorld } from '../world.ts'
 
-test('if the result of a handler cannot be stored, the message is handled once, and an error is stored in place of the result', async () => {
-  const { troupe, pass } = openWorld()
+test('if the result of a handler cannot be stored, the message is handled once, and `result` rejects with the reason', async () => {
+  const { troupe, pass, warnings } = openWorld()
   const queue = troupe.queue(defineQueue<string>('q', { maxAttempts: 3, retry: () => 10 }))
   let runs = 0
   const worker = queue.work((_, { result }) => {
@@ -19,8 +19,45 @@ test('if the result of a handler cannot be stored, the message is handled once, 
   const { id } = await queue.send('a')
   await pass(1000)
   expect([runs, (await queue.stats()).dead]).toEqual([1, 0])
-  expect(await queue.result(id)).toMatchObject({ message: expect.stringContaining('value.parse') })
+  const message = expect.stringContaining('value.parse')
+  await expect(queue.result(id)).rejects.toMatchObject({ code: 'UNSERIALIZABLE', outcome: 'unknown', message })
+  expect(warnings).toEqual([expect.stringContaining('cannot be stored')])
   await worker.close()
+})
+
+test.each([
+  ['UNSERIALIZABLE', undefined, { parse: () => 1 }],
+  ['UNSERIALIZABLE', 'json', { count: 1n }],
+  ['TOO_LARGE', undefined, 'x'.repeat(2_000_000)],
+] as const)('a request rejects with %s if its result cannot be stored (values: %s)', async (code, values, value) => {
+  const { troupe, pass } = openWorld()
+  const queue = troupe.queue(defineQueue('q', values === undefined ? {} : { values }))
+  queue.work((_, { result }) => result(value))
+  const answer = queue.request(1).catch((error) => ({ rejected: error }))
+  await pass(1000)
+  expect(await answer).toMatchObject({ rejected: { code, outcome: 'unknown' } })
+})
+
+test('a request resolves with an error that the handler has stored on purpose', async () => {
+  const { troupe, pass } = openWorld()
+  const queue = troupe.queue(defineQueue('q'))
+  queue.work((_, { result }) => result(new Error('declined')))
+  const answer = queue.request(1)
+  await pass(1000)
+  expect(await answer).toMatchObject({ message: 'declined' })
+})
+
+test('the handler of a flow gets no error among the results of its children', async () => {
+  const { troupe, pass } = openWorld()
+  const [parents, children] = [defineQueue('parents', { maxAttempts: 1 }), defineQueue('children')]
+  troupe.queue(children).work((_, { result }) => result({ parse: () => 1 }))
+  troupe.queue(parents).work(async (_, context) => context.result(await context.children()))
+  const { id } = await troupe.queue(parents).sendFlow(1, (flow) => flow.send(children, 1))
+  await pass(1000)
+  expect(await troupe.queue(parents).inspect(id)).toMatchObject({
+    state: 'dead',
+    lastError: { code: 'UNSERIALIZABLE' },
+  })
 })
 
 test('a result that is too large for the flow that waits for it stays with its message, and the flow gets an error instead', async () => {

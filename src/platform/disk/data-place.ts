@@ -1,0 +1,20 @@
+/** Says where the node of a program keeps its data. */
+
+import type { Settings } from '../../api/runtime/options.ts'
+import type { ProcessLog } from '../log/process-log.ts'
+import { COMMAND } from '../system/command.ts'
+import { processWide } from '../system/process-wide.ts'
+
+/** Does not repeat the last place of this process, because tests and hot reloads open many nodes. */
+export function tellDataPlace({ dataDir, durability }: Settings, log: ProcessLog): void {
+  const message =
+    dataDir === undefined || durability === 'memory'
+      ? 'this node keeps no data on disk: set `dataDir` (or TROUPE_DATA_DIR) to keep it'
+      : `this node keeps its data in ${dataDir}`
+  const last = processWide('data-place', () => ({ message: '' }))
+  if (message === last.message || COMMAND.isRunning) return
+  last.message = message
+  if (log.hasLogger || log.format === 'json') log.add({ level: 'info', module: 'disk', code: 'DATA_PLACE', message })
+  // The log would print a warning of Node, and this is none.
+  else if (log.isEnabled('disk', 'info')) process.stderr.write(`troupe: ${message}\n`)
+}

@@ -1,0 +1,111 @@
+/** A program with its own node starts, dies, and starts again. */
+
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { defineMap, type OpenOptions, open, type Troupe, type TroupeError } from '../../src/entry/index.ts'
+import { endAll, freePorts, OsProcess, until } from './os-process.ts'
+
+const CALL = { timeout: 180_000 }
+const NOW = { ...CALL, wait: false }
+const present = defineMap('present')
+let scratch: string
+let dataDir: string
+beforeEach(() => {
+  scratch = mkdtempSync(join(tmpdir(), 'troupe-restart-'))
+  dataDir = join(scratch, 'data')
+  return () => rmSync(scratch, { recursive: true, force: true })
+})
+const opened: Troupe[] = []
+afterEach(async () => {
+  await endAll()
+  await Promise.all(opened.splice(0).map((troupe) => troupe.close()))
+})
+
+async function load(options: OpenOptions, onFatal?: (error: TroupeError) => void): Promise<Troupe> {
+  opened.push(await open(options, onFatal && { onFatal }))
+  return opened.at(-1) as Troupe
+}
+
+/** Starts a program that holds a lock and a key with this name for an hour. */
+async function holder(name: string, options: OpenOptions, environment = {}): Promise<OsProcess> {
+  const code = `
+    import { defineMap, open } from 'troupe'
+    const troupe = await open(${JSON.stringify(options)})
+    const call = { timeout: 180000 }
+    await troupe.lock('${name}', { ...call, ttl: '1h' })
+    await troupe.lock('${name} with a delay', { ...call, ttl: '1h', lockDelay: '1h' })
+    await (await troupe.lease({ ...call, ttl: '1h' })).set(defineMap('present'), '${name}', true, call)
+    console.log('holding')`
+  const program = new OsProcess(process.execPath, ['--input-type=module', '-e', code], environment)
+  await program.says('holding')
+  return program
+}
+
+async function locked(troupe: Troupe): Promise<string[]> {
+  return (await troupe.locks(CALL)).map(({ name }) => name).filter((name) => !name.endsWith('delay'))
+}
+
+test('the locks and keys of a killed program end at the next start, unless a lock has a delay', async () => {
+  await (await holder('a', { dataDir })).end()
+  const troupe = await load({ dataDir })
+  await troupe.lock('a', CALL)
+  await expect.poll(() => troupe.map(present).get('a', CALL), CALL).toBeUndefined()
+  await expect(troupe.lock('a with a delay', NOW)).rejects.toMatchObject({ code: 'LOCKED' })
+  await troupe.close()
+  expect(readdirSync(join(dataDir, 'leases'))).toEqual([])
+})
+
+test('a client and a guest keep their locks when the program with the node is killed', async () => {
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`
+  const host = await holder('host', { dataDir, listen }, { pm_id: '0' })
+  const guest = await holder('guest', { dataDir, listen }, { pm_id: '1' })
+  await holder('client', { connect: [listen] })
+  const observer = await load({ connect: [listen] })
+  await host.end()
+  await expect.poll(() => locked(observer), CALL).toEqual(['client', 'guest'])
+  await guest.end()
+  const troupe = await load({ dataDir, listen })
+  await expect.poll(() => locked(troupe), CALL).toEqual(['client'])
+})
+
+test('a suspended guest keeps its locks', async () => {
+  const host = await holder('host', { dataDir }, { pm_id: '0' })
+  ;(await holder('guest', { dataDir }, { pm_id: '1' })).kill('SIGSTOP')
+  await host.end()
+  const troupe = await load({ dataDir })
+  await until(() => readdirSync(join(dataDir, 'leases')).length === 1)
+  expect(await locked(troupe)).toEqual(['guest'])
+})
+
+test('a member of a cluster ends the locks of its killed predecessor', async () => {
+  const members = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
+  const node = (at: number) => ({ dataDir: `${dataDir}${at}`, listen: members[at] ?? '', join: members, shards: 2 })
+  const [first] = await Promise.all([0, 1, 2].map((at) => holder(`n${at}`, node(at))))
+  await first?.end()
+  const troupe = await load(node(0))
+  await expect.poll(() => locked(troupe), CALL).toEqual(['n1', 'n2'])
+})
+
+test.skipIf(process.platform === 'win32').each([
+  ['DIRECTORY_UNUSABLE', ''],
+  ['DIRECTORY_IN_USE', 'lock'],
+])('an idle node stops with %s if its data is deleted, and says so', async (code, file) => {
+  const failed = vi.fn()
+  await load({ dataDir }, failed)
+  rmSync(join(dataDir, file), { recursive: true })
+  await until(() => failed.mock.calls.length > 0)
+  expect(failed.mock.calls[0]?.[0]).toMatchObject({ code, message: expect.stringContaining('deleted') })
+})
+
+test('a node says once where it keeps its data, or that it keeps none', async () => {
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+  onTestFinished(() => write.mockRestore())
+  for (const options of [{ dataDir }, { dataDir }, {}, { dataDir, logLevel: 'warn' }])
+    await (await open({ logLevel: 'info', ...options })).close()
+  expect(write.mock.calls.map(([line]) => String(line)).filter((line) => line.startsWith('troupe:'))).toEqual([
+    `troupe: this node keeps its data in ${dataDir}\n`,
+    expect.stringContaining('keeps no data on disk'),
+  ])
+})
