@@ -34,6 +34,11 @@ export function decodeText(bytes: Uint8Array, what: string, encoding?: string): 
   )
 }
 
+/** Decodes a file in the format PEM for OpenSSL, which refuses indented lines. The text around a block may have any bytes. */
+export function decodePem(bytes: Uint8Array): string {
+  return new TextDecoder(markedEncoding(bytes)).decode(bytes).replace(/^[\t ]+/gm, '')
+}
+
 export class PartDecoder {
   readonly #what: string
   readonly #decoder: InstanceType<typeof TextDecoder>

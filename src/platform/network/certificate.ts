@@ -7,7 +7,7 @@ import { TLSSocket } from 'node:tls'
 import { shown } from '../../base/argument.ts'
 import { messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import { markedEncoding } from '../../base/value/encoding.ts'
+import { decodePem } from '../../base/value/encoding.ts'
 import { nameOf, type Party } from '../../native/format/wire/handshake.ts'
 import { dateOf } from '../../telemetry/node/certificate.ts'
 import type { CertificateFacts } from '../../telemetry/node/facts.ts'
@@ -156,16 +156,11 @@ function isForServers({ keyUsage }: { readonly keyUsage: readonly string[] | und
 
 async function read(files: TlsFiles, option: keyof TlsFiles): Promise<string> {
   try {
-    return pemIn(await readFile(files[option]))
+    return decodePem(await readFile(files[option]))
   } catch (cause) {
     const message = `\`${option}\` must be a file that this process can read: ${messageOf(cause)}`
     throw new TroupeError('INVALID_ARGUMENT', message, { cause })
   }
-}
-
-/** OpenSSL refuses a byte order mark and indented lines. It ignores the text around a block, in any encoding. */
-function pemIn(file: Buffer): string {
-  return new TextDecoder(markedEncoding(file)).decode(file).replace(/^\s+|[\t \r]+$/gm, '')
 }
 
 function parse(text: string, files: TlsFiles, option: keyof TlsFiles): readonly X509Certificate[] {

@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises'
 import type { ConnectionOptions } from 'node:tls'
 import { badArgument, checkChoice } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
+import { decodePem } from '../../../base/value/encoding.ts'
 
 export interface Host {
   readonly host: string
@@ -68,7 +69,7 @@ export async function addTlsFiles(tls: ConnectionOptions, { parameters }: Addres
   for (const [parameter, option] of Object.entries(FILES)) {
     const file = parameters.get(parameter)
     if (!file || tls[option] !== undefined || (option === 'ca' && file === 'system')) continue
-    const value = await readFile(file, 'utf8').catch((cause: unknown) => {
+    const value = await readFile(file).then(decodePem, (cause: unknown) => {
       throw badArgument(`\`${parameter}\` in the address of PostgreSQL`, 'a readable file', file, { cause })
     })
     // `pg` hides a key from logs in the same way.

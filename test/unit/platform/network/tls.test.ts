@@ -1,5 +1,7 @@
 import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
+import { createSecureContext } from 'node:tls'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
@@ -369,4 +371,17 @@ describe('open connections', () => {
     expect(nodes.flatMap(({ refusals }) => refusals)).toEqual([])
     expect(nodes.map(({ network }) => network.counters.refused)).toEqual([0, 0])
   })
+})
+
+test.each<[string, (text: string) => string | Buffer]>([
+  ['a byte order mark and CRLF', (text) => `\ufeff${text.replaceAll('\n', '\r\n')}`],
+  ['UTF-16', (text) => Buffer.from(`\ufeff${text}`, 'utf16le')],
+  ['comments, blank lines and indented lines', (text) => `# staging\n\n${text.replace(/^/gm, '  ')}\n`],
+])('certificates may be saved with %s', async (_, saved) => {
+  const files = folder.write('n1')
+  const { all } = await readCertificates(files)
+  for (const file of Object.values(files)) writeFileSync(file, saved(readFileSync(file, 'utf8')))
+  const read = await readCertificates(files)
+  expect(read.all).toEqual(all)
+  expect(() => createSecureContext({ cert: read.certificate, key: read.key, ca: read.authority })).not.toThrow()
 })

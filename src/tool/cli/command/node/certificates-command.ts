@@ -5,6 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { formatAddress, parseAddress } from '../../../../api/runtime/address.ts'
 import { messageOf, TroupeError } from '../../../../base/error.ts'
+import { decodePem } from '../../../../base/value/encoding.ts'
 import { makeDirectory } from '../../../../platform/disk/make-directory.ts'
 import { writePrivateFile } from '../../../../platform/disk/private-file.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
@@ -91,7 +92,7 @@ function checkHost(host: string, line: CommandLine): string {
 function openAuthority(directory: string, from: Date): Issued {
   const [certificate, key] = ['authority.pem', 'authority-key.pem'].map((name) => join(directory, name))
   if (certificate !== undefined && key !== undefined && existsSync(certificate) && existsSync(key)) {
-    const authority = { certificate: readFileSync(certificate, 'utf8'), key: readFileSync(key, 'utf8') }
+    const authority = { certificate: decodePem(readFileSync(certificate)), key: decodePem(readFileSync(key)) }
     if (Date.parse(new X509Certificate(authority.certificate).validTo) > Date.now()) return authority
   }
   const until = new Date(from.getTime() + AUTHORITY_MS)
