@@ -1,4 +1,4 @@
-/** Writes the API reference with TypeDoc: one page for each subject of `troupe`, and one for each other entry. */
+/** Writes the API reference with TypeDoc: pages for each subject of `troupe`, and one for each other entry. */
 
 import { readFileSync } from 'node:fs'
 import { Application, Comment, DeclarationReflection, ReflectionKind } from 'typedoc'
@@ -55,6 +55,107 @@ const SUBJECTS = [
   },
   { name: 'deprecated', about: 'Released names that keep working.', modules: /^api\/runtime\/deprecated/ },
 ]
+
+/**
+ * The pages that take exports away from a long page, by the names of the exports. An export goes to the first that fits.
+ * @type {Record<string, readonly { name: string, about: string, names: RegExp }[]>}
+ */
+const PARTS = {
+  open: [
+    { name: 'troupe', about: 'The `Troupe` object, with all its calls.', names: /^Troupe$/ },
+    { name: 'logging', about: 'Loggers and their events.', names: /^Log|StoredEvent/ },
+  ],
+  queues: [
+    { name: 'queue', about: 'The calls of a queue, such as `send` and `work`.', names: /^(TroupeQueue|Sen[dt])/ },
+    {
+      name: 'retries',
+      about: 'Retry policies and dead letters.',
+      names: /Delay|Jitter|slowDown|Retry|Dead|Death|Redrive|Fail/i,
+    },
+    {
+      name: 'workers',
+      about: 'Workers, handlers and their context.',
+      names: /Handle|Batch|Work|Around|Receive|Acknowledge|Drain/,
+    },
+  ],
+  maps: [
+    { name: 'transactions', about: 'Transactions over several keys.', names: /Transaction/ },
+    {
+      name: 'schemas',
+      about: 'Schemas, and the JSON form of values.',
+      names: /^(Standard|Schema|Json|Values|AfterRules)|putOf|Fitting/,
+    },
+    {
+      name: 'map-definitions',
+      about: '`defineMap` and its options.',
+      names: /defineMap|Definition|Map(Schema)?Options|PaxosSchema|Cache|MapLimit/,
+    },
+  ],
+  'eventual-maps': [
+    { name: 'crdts', about: 'Values that merge concurrent changes.', names: /crdt|Draft|Yjs|Field|SetElement/i },
+  ],
+  actors: [
+    { name: 'state-machines', about: 'Actors whose handlers depend on their state.', names: /Machine|EventSource/ },
+    { name: 'processes', about: 'Actors that read their own mailbox.', names: /^Process|^Self$|Signal$/ },
+    {
+      name: 'actor-groups',
+      about: 'Names and groups of actors in a cluster.',
+      names: /Group|Program|TroupeActors|ActorInfo/,
+    },
+  ],
+  workflows: [
+    { name: 'workflow-steps', about: 'The options and the context of a step.', names: /^(Step|Undo)/ },
+    {
+      name: 'workflow-runs',
+      about: 'The calls that start, list and steer runs.',
+      names: /^(TroupeWorkflow|WorkflowSummary|Start|Fork|Deleted|Run(?!Scope|Request))/,
+    },
+  ],
+  driver: [
+    {
+      name: 'driver-conformance',
+      about: 'The conformance suite.',
+      names: /conformance|Facet(Context|Case)|Lack|OptionalMethod/i,
+    },
+    {
+      name: 'driver-first-contract',
+      about: 'The released contract with four facets.',
+      names: /^(KeyValue|Topic|Lease)Facet$|^Driver$/,
+    },
+    { name: 'driver-first-queues', about: 'The queues of that contract.', names: /^QueueFacet$/ },
+    {
+      name: 'driver-migration',
+      about: 'Migration to and from an engine.',
+      names: /Migration|^Moved|MarkSubject|ChangedPlaces|Pause/,
+    },
+    { name: 'driver-eventual', about: 'Eventual maps and registers in a driver.', names: /^(Eventual|Register)/ },
+    {
+      name: 'driver-cluster',
+      about: 'Nodes, peers and measures in a driver.',
+      names: /Node|Peer|Member|Measures|Span|Trace[CD]|Stage|Plan|Border|(Place|Range|Leader)Change/,
+    },
+    {
+      name: 'driver-topics',
+      about: 'Topics, schedules and flows in a driver.',
+      names: /Topic|Record|Subscribe|Group|Schedule|Flow|Child/,
+    },
+    {
+      name: 'driver-queues',
+      about: 'Queues in a driver.',
+      names: /Queue|Message|Deliver|Consume|Peek|Redrive|Payload/,
+    },
+    {
+      name: 'driver-transactions',
+      about: 'Transactions and locks in a driver.',
+      names: /Transaction|Effect|Expectation|Lock|Lease|Hold|Acquire|Election|Shards|Reserved/,
+    },
+    {
+      name: 'driver-maps',
+      about: 'Maps in a driver.',
+      names: /Map|Key|Scan|Watch|Change|Expiry|Atomic|Count|Stored|Absent|Fill|^Ack/,
+    },
+  ],
+}
 
 const OPTIONS = {
   name: 'API reference',
@@ -125,11 +226,17 @@ function divide(project, index) {
   const [main, ...entries] = project.children ?? []
   if (main === undefined) return
   const driver = entries.find(({ name }) => name === 'driver')
-  const pages = SUBJECTS.map((subject) => ({ ...subject, page: addPage(project, subject) }))
+  /** @type {Map<string, DeclarationReflection>} */
+  const pages = new Map()
+  for (const subject of SUBJECTS.flatMap((each) => [each, ...(PARTS[each.name] ?? [])]))
+    pages.set(subject.name, addPage(project, subject, 'troupe'))
+  for (const part of PARTS.driver ?? []) pages.set(part.name, addPage(project, part, 'troupe/driver'))
   for (const item of [main, driver].flatMap((entry) => entry?.children ?? [])) {
     const module = project.getSymbolIdFromReflection(item)?.packagePath.replace(/^(dist|src)\//, '') ?? ''
     const isForDrivers = !new RegExp(`\\b${item.name}\\b`).test(index) && !/^(api|platform)/.test(module)
-    const page = (isForDrivers ? driver : pages.findLast(({ modules }) => modules.test(module))?.page) ?? main
+    const subject = isForDrivers ? 'driver' : (SUBJECTS.findLast(({ modules }) => modules.test(module))?.name ?? '')
+    const part = PARTS[subject]?.find(({ names }) => names.test(item.name))
+    const page = pages.get(part?.name ?? subject) ?? driver ?? main
     for (const entry of [main, driver]) entry?.removeChild(item)
     page.addChild(item)
     item.parent = page
@@ -139,6 +246,12 @@ function divide(project, index) {
     entry.comment = summary(`All exports of \`troupe/${entry.name}\`.`)
     project.removeChild(entry)
     project.addChild(entry)
+  }
+  if (driver !== undefined) driver.comment = summary('The contract of a driver. Import from `troupe/driver`.')
+  for (const [name, parts] of Object.entries(PARTS)) {
+    const links = parts.map((part) => `[${part.name}](${part.name}.md)`)
+    const page = pages.get(name) ?? driver
+    page?.comment?.summary.push({ kind: 'text', text: `\n\nSee also ${links.join(', ')}.` })
   }
 }
 
@@ -156,10 +269,11 @@ function hideDeprecated(project) {
 /**
  * @param {import('typedoc').ProjectReflection} project
  * @param {{ name: string, about: string }} subject
+ * @param {string} entry
  */
-function addPage(project, { name, about }) {
+function addPage(project, { name, about }, entry) {
   const page = new DeclarationReflection(name, ReflectionKind.Module, project)
-  page.comment = summary(`${about} Import from \`troupe\`.`)
+  page.comment = summary(`${about} Import from \`${entry}\`.`)
   project.addChild(page)
   project.registerReflection(page, undefined, undefined)
   return page
