@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { CANARIES } from '../canary/canaries.mjs'
 import { blocks, filesBelow, textOf } from './blocks.ts'
 import { PATTERNS } from './patterns.ts'
 import { STOPS } from './tour-page.ts'
@@ -31,9 +32,28 @@ test('the code that a stop of the tour shows is in the first program that the st
 })
 
 test('the figures of the README are those of the page on performance', () => {
-  const figures = rowsOf('README.md').filter(([, troupe = '']) => /^\*\*[\d,]+\*\*$/.test(troupe))
+  const figures = rowsOf('README.md').filter(([, troupe = '']) => /^\**[\d,]+\**$/.test(troupe))
   expect(figures).not.toEqual([])
   for (const row of figures) expect(rowsOf('docs/reference/performance.md')).toContainEqual(row)
+})
+
+test.each(['README.md', 'docs/reference/performance.md'])('in %s, a bold figure is the best of its row', (page) => {
+  const wrong = rowsOf(page).filter(([title = '', ...cells]) => {
+    const figures = cells.filter((cell) => cell !== '').map((cell) => Number(cell.replace(/[*,]/g, '')))
+    // Only the table of processor time has costs instead of rates.
+    const best = /^(idle|25 reads)/.test(title) ? Math.min(...figures) : Math.max(...figures)
+    return cells.some((cell) => cell.startsWith('**') && Number(cell.replace(/[*,]/g, '')) !== best)
+  })
+  expect(wrong).toEqual([])
+})
+
+test('the README and the quick start install in the same way', () => {
+  expect(blocks('docs/guide/start/quick-start.md', 'sh')[0]).toBe(blocks('README.md', 'sh')[0])
+})
+
+test('the README and the page on testing count the planted bugs', () => {
+  for (const page of ['README.md', 'docs/reference/testing.md'])
+    expect(textOf(page)).toContain(`${CANARIES.length} planted bugs`)
 })
 
 test('no page tells the reader to install the package by its name, which is not on npm', () => {
