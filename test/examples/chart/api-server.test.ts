@@ -28,7 +28,8 @@ const CERTIFICATES = {
     ],
   },
 }
-const GUIDE = blocks('docs/guide/operate/kubernetes.md', 'yaml')
+const GUIDE = ['guide', 'reference']
+  .flatMap((part) => blocks(`docs/${part}/operate/kubernetes.md`, 'yaml'))
   .flatMap((block) => Object.entries(parse(block)))
   .map(([name, value]) => `--set-json=${name}=${JSON.stringify(value)}`)
 

@@ -14,7 +14,8 @@ export const ENGINES: Pages = {
   },
   'docs/guide/engines/kafka.md': { isOnlyCompiled: true },
   'docs/reference/engines/kafka.md': { isOnlyCompiled: true },
-  'docs/guide/engines/postgres-hosting.md': {
+  'docs/guide/engines/postgres-hosting.md': { isOnlyCompiled: true },
+  'docs/reference/engines/postgres-hosting.md': {
     reader: 'declare const signer: { getAuthToken(): Promise<string> }',
     isOnlyCompiled: true,
   },
@@ -26,7 +27,7 @@ export const ENGINES: Pages = {
   'docs/guide/engines/sqs.md': { isOnlyCompiled: true },
   'docs/guide/engines/tools.md': { isOnlyCompiled: true },
   'docs/guide/engines/redis.md': { isOnlyCompiled: true },
-  'docs/guide/engines/write-a-driver.md': {
+  'docs/reference/engines/write-a-driver.md': {
     end: `console.log((await troupe.map(defineMap('users')).get('ann'))?.value); ${CLOSE}`,
     prints: ["{ name: 'Ann' }"],
   },
