@@ -3,27 +3,85 @@
 import type { DefaultTheme } from 'vitepress'
 import { CATALOGUES } from './markdown.ts'
 
-/** Drops the small words of a question, and the endings of the others: "retries" finds "retry". */
-function processTerm(term: string): string | undefined {
-  const word = term.toLowerCase().replace('postgresql', 'postgres').replace(/^ssl$/, 'tls')
-  const small = /^(an?|and|are|be|can|do|does|for|how|i|if|in|is|it|my|of|on|or|should|the|to|use|what|when|why|with)$/
+/** Splits a text into words. Phrases that people use for one idea become one word, and each negation becomes "not". */
+function tokenize(text: string): string[] {
+  return text
+    .replace(/\b(\w+n['’]t|doesnt|dont|cannot|never|no longer)\b/gi, 'not')
+    .replace(/\b(more than once|(multiple|several|two) times)\b/gi, 'twice')
+    .replace(/\b(time[ds]?|timing)[ -]out\b/gi, 'timeout')
+    .replace(/\btime[ -]zone/gi, 'timezone')
+    .replace(/\bshut(s|ting)? down\b/gi, 'shutdown')
+    .replace(/\b(pick(s|ed|ing)? up)\b/gi, 'processed')
+    .replace(/\bone (at a time|by one|after (an|the )other)\b/gi, 'sequential')
+    .split(/[^\p{L}\p{N}_]+/u)
+}
+
+/**
+ * Drops the small words of a question, and the endings of the others: "retries" finds "retry". A question uses the first
+ * word of a group of synonyms for all of them. The index also keeps the page's own word, which a half-typed one finds.
+ */
+function processTerm(term: string, field?: string): string | string[] | undefined {
+  const small =
+    /^(an?|and|any|are|as|at|be|been|being|but|by|can|could|do|does|for|get(s|ting)?|has|have|how|i|if|in|is|it|its|me|my|of|on|or|possible|s|should|some|many|happens?|that|the|their|there|this|to|us(e|ing)|was|way|we|what|when|which|why|will|with|you|your)$/
+  const synonyms = [
+    'job message task',
+    'worker consumer processor',
+    'twice duplicate double',
+    'stuck hang frozen freeze',
+    'delete remove purge clean cleanup clear',
+    'cancel abort terminate',
+    'schedule cron recurring repeatable periodic scheduler',
+    'order fifo sequential sequentially',
+    'concurrency parallel concurrent concurrently simultaneously',
+    'expire ttl expiry expiration',
+    'renew extend extension',
+    'step activity',
+    'limit max maximum',
+    'value payload',
+    'keep kept retention retain',
+    'publish pub pubsub',
+    'throttle rate limiter',
+    'batch bulk',
+    'graceful gracefully',
+    'connect connection reconnect econnrefused',
+    'deterministic nondeterministic determinism nondeterminism',
+    'deduplicate deduplication unique dedupe',
+    'finished completed',
+    'slow latency performance',
+    'tls ssl',
+    'postgres postgresql',
+  ]
+  const stemOf = (word: string) =>
+    word.replace(/(?<=.{3})(ies|ied|ing|ed|es|e|y|(?<!s)s)$/, '').replace(/([glnpt])\1$/, '$1')
+  const word = term.toLowerCase()
   if (small.test(word)) return undefined
-  return word.replace(/(?<=.{3})(ies|ied|ing|ed|es|e|y|(?<!s)s)$/, '').replace(/([gnpt])\1$/, '$1')
+  const stem = stemOf(word)
+  const group = synonyms.find(
+    (words) => words.includes(stem.slice(0, 3)) && words.split(' ').map(stemOf).includes(stem),
+  )
+  const first = stemOf(group?.split(' ')[0] ?? word)
+  return field === undefined || first === stem ? first : [first, stem]
 }
 
 export const SEARCH: DefaultTheme.LocalSearchOptions = {
   detailedView: true,
   miniSearch: {
-    options: { processTerm, tokenize: (text) => text.split(/[^\p{L}\p{N}_]+/u) },
+    options: { processTerm, tokenize },
     searchOptions: {
       fuzzy: (term) => (term.length > 6 ? 1 : 0),
-      prefix: (term, at, terms) => term.length > 3 || at === terms.length - 1,
-      boost: { title: 4, titles: 2, text: 1.5 },
+      prefix: (term, at, terms) => term.length > 4 || at === terms.length - 1,
+      weights: { fuzzy: 0.2, prefix: 0.2 },
+      // Most questions have these words, so they say little about the answer.
+      boostTerm: (term) => (/^(job|run|queu|not|work|troup)$/.test(term) ? 0.45 : 1),
+      boost: { title: 3, titles: 1.5, text: 1.5 },
       // Guides come first, and their openings before their sections. The tour touches each subject only briefly.
       boostDocument: (id: string, _, { titles } = {}) => {
-        if (id.includes('/api/')) return 0.6
-        if (!id.includes('/guide/') || id.includes('/tour.')) return 1
-        return Array.isArray(titles) && titles.length === 0 ? 2.6 : 2
+        if (/\/api\/driver|\/reference\/operate\/upgrade|\/tour\./.test(id)) return 0.4
+        if (/\/api\/|\/cli\.|\/examples\//.test(id)) return 0.6
+        // A question about an engine, a framework or the HTTP API names it, and so finds its pages anyway.
+        const weight = /\/(engines|frameworks)[/.]|http-api/.test(id) ? 0.75 : 1
+        if (!id.includes('/guide/')) return weight
+        return weight * (Array.isArray(titles) && titles.length === 0 ? 2.4 : 1.8)
       },
     },
   },
