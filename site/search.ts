@@ -22,7 +22,7 @@ function tokenize(text: string): string[] {
  */
 function processTerm(term: string, field?: string): string | string[] | undefined {
   const small =
-    /^(an?|and|any|are|as|at|be|been|being|but|by|can|could|do|does|for|get(s|ting)?|has|have|how|i|if|in|is|it|its|me|my|of|on|or|possible|s|should|some|many|happens?|that|the|their|there|this|to|us(e|ing)|was|way|we|what|when|which|why|will|with|you|your)$/
+    /^(an?|about|and|another|any|are|as|at|be|been|being|but|by|can|could|do|does|for|get(s|ting)?|has|have|how|i|if|in|is|it|its|me|my|of|on|or|possible|s|should|some|many|happens?|into|like|specific|still|want|that|the|their|there|this|to|us(e|ing)|was|way|we|what|when|which|why|will|with|you|your)$/
   const synonyms = [
     'job message task',
     'worker consumer processor',
@@ -73,7 +73,7 @@ export const SEARCH: DefaultTheme.LocalSearchOptions = {
       weights: { fuzzy: 0.2, prefix: 0.2 },
       // Most questions have these words, so they say little about the answer.
       boostTerm: (term) => (/^(job|run|queu|not|work|troup)$/.test(term) ? 0.45 : 1),
-      boost: { title: 3, titles: 1.5, text: 1.5 },
+      boost: { title: 2.5, titles: 1.5, text: 2 },
       // Guides come first, and their openings before their sections. The tour touches each subject only briefly.
       boostDocument: (id: string, _, { titles } = {}) => {
         if (/\/api\/driver|\/reference\/operate\/upgrade|\/tour\./.test(id)) return 0.4
