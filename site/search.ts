@@ -1,6 +1,7 @@
 /** The search runs in the browser. The functions in `miniSearch` get there as text, so they use no outer names. */
 
 import type { DefaultTheme } from 'vitepress'
+import { KEYWORDS } from './keywords.ts'
 import { CATALOGUES } from './markdown.ts'
 
 /** Splits a text into words. Phrases that people use for one idea become one word, and each negation becomes "not". */
@@ -63,23 +64,31 @@ function processTerm(term: string, field?: string): string | string[] | undefine
   return field === undefined || first === stem ? first : [first, stem]
 }
 
+/** Runs only while the site is built. Each section on queues is also about jobs and workers, even if it names neither. */
+function extractField(section: Record<string, string>, field: string): string | undefined {
+  const [, page = '', anchor = ''] = /\/((?:guide|reference)\/.*)\.html#(.*)/.exec(section.id ?? '') ?? []
+  if (field === 'keywords') return KEYWORDS[page]?.[anchor]
+  if (field === 'subject') return /messages\/(?!topics|from-)/.test(page) ? 'job queue worker' : undefined
+  return section[field]
+}
+
 export const SEARCH: DefaultTheme.LocalSearchOptions = {
   detailedView: true,
   miniSearch: {
-    options: { processTerm, tokenize },
+    options: { fields: ['title', 'titles', 'text', 'keywords', 'subject'], extractField, processTerm, tokenize },
     searchOptions: {
       fuzzy: (term) => (term.length > 6 ? 1 : 0),
       prefix: (term, at, terms) => term.length > 4 || at === terms.length - 1,
       weights: { fuzzy: 0.2, prefix: 0.2 },
       // Most questions have these words, so they say little about the answer.
-      boostTerm: (term) => (/^(job|run|queu|not|work|troup)$/.test(term) ? 0.45 : 1),
-      boost: { title: 2.5, titles: 1.5, text: 2 },
+      boostTerm: (term) => (/^(job|run|queu|worker|not|work|troup)$/.test(term) ? 0.45 : 1),
+      boost: { title: 2.5, titles: 1.5, text: 2, keywords: 3.5, subject: 1 },
       // Guides come first, and their openings before their sections. The tour touches each subject only briefly.
       boostDocument: (id: string, _, { titles } = {}) => {
         if (/\/api\/driver|\/reference\/operate\/upgrade|\/tour\./.test(id)) return 0.4
         if (/\/api\/|\/cli\.|\/examples\//.test(id)) return 0.6
-        // A question about an engine, a framework or the HTTP API names it, and so finds its pages anyway.
-        const weight = /\/(engines|frameworks)[/.]|http-api/.test(id) ? 0.75 : 1
+        // A question about actors, an engine, a framework or another language names it, and so finds its pages anyway.
+        const weight = /\/(engines|frameworks|actors)[/.]|http-api|from-|other-lang/.test(id) ? 0.65 : 1
         if (!id.includes('/guide/')) return weight
         return weight * (Array.isArray(titles) && titles.length === 0 ? 2.4 : 1.8)
       },
