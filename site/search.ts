@@ -68,8 +68,9 @@ function processTerm(term: string, field?: string): string | string[] | undefine
 function extractField(section: Record<string, string>, field: string): string | undefined {
   const [, page = '', anchor = ''] = /\/((?:guide|reference)\/.*)\.html#(.*)/.exec(section.id ?? '') ?? []
   if (field === 'keywords') return KEYWORDS[page]?.[anchor]
-  if (field === 'subject') return /messages\/(?!topics|from-)/.test(page) ? 'job queue worker' : undefined
-  return section[field]
+  if (field !== 'subject') return section[field]
+  if (page.includes('/workflows/')) return 'workflow'
+  return /messages\/(?!topics|from-)/.test(page) ? 'job queue worker' : undefined
 }
 
 export const SEARCH: DefaultTheme.LocalSearchOptions = {
@@ -79,9 +80,15 @@ export const SEARCH: DefaultTheme.LocalSearchOptions = {
     searchOptions: {
       fuzzy: (term) => (term.length > 6 ? 1 : 0),
       prefix: (term, at, terms) => term.length > 4 || at === terms.length - 1,
+      bm25: { k: 0.6, b: 0.5, d: 0.2 },
       weights: { fuzzy: 0.2, prefix: 0.2 },
       // Most questions have these words, so they say little about the answer.
-      boostTerm: (term) => (/^(job|run|queu|worker|not|work|troup)$/.test(term) ? 0.45 : 1),
+      boostTerm: (term) =>
+        /^(job|run|queu|worker|work|troup|process|add|creat|start|call|set|after|before|from|all|one|onl|tim)$/.test(
+          term,
+        )
+          ? 0.4
+          : 1,
       boost: { title: 2.5, titles: 1.5, text: 2, keywords: 3.5, subject: 1 },
       // Guides come first, and their openings before their sections. The tour touches each subject only briefly.
       boostDocument: (id: string, _, { titles } = {}) => {
