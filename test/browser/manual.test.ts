@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { blocks, filesBelow } from '../guide/blocks.ts'
+import { blocks, filesBelow, textOf } from '../guide/blocks.ts'
 import { root } from '../process/os-process.ts'
 import { browserPath, launchBrowser } from './site.ts'
 
@@ -31,6 +31,13 @@ const QUESTIONS = [
   ['Prometheus metrics', 'operate/observability'],
   ['Can I use Postgres?', 'engines/postgres'],
 ] as const
+
+/** Questions in users' words, and the section that must come first. `site/questions.md` has model-labelled ones. */
+const FIRST_HITS = [
+  ['why is my job not being processed', 'guide/messages/troubleshooting#my-job-is-not-being-processed'],
+  ['job runs twice', 'guide/messages/troubleshooting#my-job-runs-twice'],
+  ...Array.from(textOf('site/questions.md').matchAll(/^\| \[(.+)\]\(.+ `(.+)` \| yes/gm), (row) => row.slice(1)),
+]
 
 const PHONE = { viewport: { width: 375, height: 700 } }
 const GUIDES = filesBelow('docs/guide')
@@ -110,6 +117,19 @@ describe.skipIf(browserPath === undefined)('the site of the manual', () => {
       await page.locator('a.result .excerpt').first().waitFor()
       await input.clear()
       await results.first().waitFor({ state: 'detached' })
+    }
+  })
+
+  test("the first result answers questions in users' words", async () => {
+    const page = await visit('guide/')
+    await page.getByRole('button', { name: 'Search' }).click()
+    const [input, first] = [page.locator('#localsearch-input'), page.locator('a.result').first()]
+    for (const [question = '', section = ''] of FIRST_HITS) {
+      await input.fill(question)
+      expect.soft(await first.getAttribute('href')).toBe(`/manual/${section.replace('#', '.html#')}`)
+      await page.locator('a.result .excerpt').first().waitFor()
+      await input.clear()
+      await first.waitFor({ state: 'detached' })
     }
   })
 

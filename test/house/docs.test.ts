@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { expect, test } from 'vitest'
+import { KEYWORDS } from '../../site/keywords.ts'
 import { documents, filesBelow, textOf } from '../guide/blocks.ts'
 import { root } from '../process/os-process.ts'
 
@@ -65,8 +66,24 @@ test.each([
   expect(filesBelow(folder).filter((page) => !listed.includes(page) && !page.includes('/api/'))).toEqual([])
 })
 
+test('each section for which the search has keywords exists', () => {
+  const sections = Object.entries(KEYWORDS).flatMap(([page, words]) =>
+    Object.keys(words).map((anchor) => ({ target: `docs/${page}.md`, anchor })),
+  )
+  expect(sections.filter(isBroken)).toEqual([])
+})
+
+test('no page of the API reference has more than 1,600 lines', () => {
+  expect(filesBelow('docs/reference/api').filter((page) => textOf(page).split('\n').length > 1_600)).toEqual([])
+})
+
+const GENERATED = /^docs\/reference\/(api\/.*|cli|engines|errors|limits|map-operations|metrics|options|traces)\.md$/
+const WRITTEN = documents.filter((page) => /^docs\/(guide|reference)\//.test(page) && !GENERATED.test(page))
+
+// Words are counted as `wc -w` counts them. The goal for the written manual is 108,000: only lower its limit.
 test.each([
-  ['the guides have', 45_000, filesBelow('docs/guide')],
+  ['the guides have', 41_999, filesBelow('docs/guide')],
+  ['the guides and the written reference have', 114_900, WRITTEN],
   ['ARCHITECTURE.md has', 1_500, ['ARCHITECTURE.md']],
 ])('%s at most %i words, with code and tables', (_, most, pages) => {
   expect(pages.map(textOf).join(' ').trim().split(/\s+/).length).toBeLessThanOrEqual(most)
