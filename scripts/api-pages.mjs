@@ -66,7 +66,16 @@ const PARTS = {
     { name: 'logging', about: 'Loggers and their events.', names: /^Log|StoredEvent/ },
   ],
   queues: [
-    { name: 'queue', about: 'The calls of a queue, such as `send` and `work`.', names: /^(TroupeQueue|Sen[dt])/ },
+    {
+      name: 'queue-calls',
+      about: 'The calls of a queue, such as `send` and `work`.',
+      names: /^(TroupeQueue|Sen[dt]|Dedupl|Stats|Peek|Inspected|Named|QueueStats|MessageHolder)/,
+    },
+    {
+      name: 'flows-and-history',
+      about: 'Flows, and the history and events of a queue.',
+      names: /Flow|Child|History|Finished|QueueEvent/,
+    },
     {
       name: 'retries',
       about: 'Retry policies and dead letters.',
@@ -92,6 +101,11 @@ const PARTS = {
     },
   ],
   'eventual-maps': [
+    {
+      name: 'eventual-definitions',
+      about: 'Definitions of eventual maps.',
+      names: /Definition|Eventual(Map|Schema)Options|MergeFunction/,
+    },
     { name: 'crdts', about: 'Values that merge concurrent changes.', names: /crdt|Draft|Yjs|Field|SetElement/i },
   ],
   actors: [
@@ -104,12 +118,20 @@ const PARTS = {
     },
   ],
   workflows: [
+    {
+      name: 'workflow-definitions',
+      about: '`defineWorkflow` and its options.',
+      names: /^(define|Workflow(Limit|Options|Definition))/,
+    },
     { name: 'workflow-steps', about: 'The options and the context of a step.', names: /^(Step|Undo)/ },
     {
       name: 'workflow-runs',
       about: 'The calls that start, list and steer runs.',
       names: /^(TroupeWorkflow|WorkflowSummary|Start|Fork|Deleted|Run(?!Scope|Request))/,
     },
+  ],
+  cluster: [
+    { name: 'cluster-status', about: 'The status and the facts of nodes.', names: /Status|Facts|Node(?!Options)/ },
   ],
   driver: [
     {

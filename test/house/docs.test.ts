@@ -73,8 +73,8 @@ test('each section for which the search has keywords exists', () => {
   expect(sections.filter(isBroken)).toEqual([])
 })
 
-test('no page of the API reference has more than 1,600 lines', () => {
-  expect(filesBelow('docs/reference/api').filter((page) => textOf(page).split('\n').length > 1_600)).toEqual([])
+test('no page of the API reference has more than 1,500 lines', () => {
+  expect(filesBelow('docs/reference/api').filter((page) => textOf(page).split('\n').length > 1_500)).toEqual([])
 })
 
 const GENERATED = /^docs\/reference\/(api\/.*|cli|engines|errors|limits|map-operations|metrics|options|traces)\.md$/
