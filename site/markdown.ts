@@ -27,15 +27,15 @@ export const MARKDOWN: MarkdownOptions = {
       const [, name] = /^`(\w+)`$/.exec(tokens[at + 2]?.content ?? '') ?? []
       return name !== undefined && CATALOGUES.test(env.relativePath) ? `<tr id="${slug(name)}">` : '<tr>'
     }
-    rules.table_open = (tokens, at) => {
+    rules.table_open = (tokens, at, _, env) => {
       const end = tokens.findIndex(({ type }, index) => index > at && type === 'table_close')
-      return `<table tabindex="0" class="${layOut(tokens.slice(at, end))}">`
+      return `<table tabindex="0" class="${layOut(tokens.slice(at, end), /^guide\//.test(env.relativePath))}">`
     }
   },
 }
 
 /** Labels each cell with its column, and returns the class that says on which screens the rows become cards. */
-function layOut(table: readonly Token[]): string {
+function layOut(table: readonly Token[], isGuide: boolean): string {
   const cellsOf = (type: string) =>
     table.flatMap((cell, at) => {
       if (cell.type !== type) return []
@@ -44,6 +44,12 @@ function layOut(table: readonly Token[]): string {
   const [columns, cells] = [cellsOf('th_open'), cellsOf('td_open')]
   for (const [at, { cell }] of cells.entries()) cell.attrSet('data-label', columns[at % columns.length]?.text ?? '')
   const rowLength = cells.reduce((sum, { text }) => sum + text.length, 0) / (cells.length / columns.length)
+  // Words do not wrap, so long ones would push the last column out of sight.
+  const longestWords = columns.map((_, column) => {
+    const words = cells.flatMap(({ text }, at) => (at % columns.length === column ? text.split(' ') : []))
+    return Math.max(...words.map(({ length }) => length))
+  })
+  if (isGuide && longestWords.reduce((sum, length) => sum + length, 0) > 80) return 'cards'
   if (columns.length * rowLength > 800 && columns.length > 2) return 'cards'
   return columns.length * rowLength > 150 ? 'cards-on-phones' : ''
 }

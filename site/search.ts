@@ -73,10 +73,13 @@ function extractField(section: Record<string, string>, field: string): string | 
   return /messages\/(?!topics|from-)/.test(page) ? 'job queue worker' : undefined
 }
 
+/** VitePress also passes `fields` on, although its type omits them. */
+const INDEX = { fields: ['title', 'titles', 'text', 'keywords', 'subject'], extractField, processTerm, tokenize }
+
 export const SEARCH: DefaultTheme.LocalSearchOptions = {
   detailedView: true,
   miniSearch: {
-    options: { fields: ['title', 'titles', 'text', 'keywords', 'subject'], extractField, processTerm, tokenize },
+    options: INDEX,
     searchOptions: {
       fuzzy: (term) => (term.length > 6 ? 1 : 0),
       prefix: (term, at, terms) => term.length > 4 || at === terms.length - 1,
