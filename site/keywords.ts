@@ -157,6 +157,11 @@ export const KEYWORDS: Readonly<Record<string, Readonly<Record<string, string>>>
     'calls-are-slow-or-cpu-usage-is-high': 'jobs are slow; low throughput; latency',
     'memory-usage-keeps-growing': 'leak; heap out of memory',
   },
+  'guide/start/development': {
+    'develop-with-restarts': 'nodemon, watch mode, local development; lock still held after a restart',
+    'find-and-reset-the-data': 'where is the data stored; wipe or clear all data; gitignore',
+    'stop-at-a-breakpoint': 'debugger; job stalls while debugging',
+  },
   'guide/start/concepts': {
     concepts: 'overview; big picture; architecture; how it works',
   },

@@ -159,7 +159,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   DIRECTORY_UNUSABLE: failed(
     false,
-    'The data directory cannot be created, read or written. Correct its path or its permissions.',
+    'The data directory cannot be created, read or written, or was deleted while its node ran. Correct its path or its permissions.',
   ),
   DIRECTORY_IN_USE: failed(
     false,
