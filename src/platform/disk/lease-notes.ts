@@ -1,6 +1,6 @@
 /**
  * Notes the leases of each program in its data directory, so that the next program can end those of a dead one
- * (docs/decisions/0128-programs-note-their-leases.md).
+ * (docs/decisions/0129-programs-note-their-leases.md).
  */
 
 import { randomBytes } from 'node:crypto'
