@@ -77,8 +77,9 @@ export class PageBuilder<Item> {
     return this.items.length >= this.#limit || this.#characters >= MOST_CHARACTERS
   }
 
-  add(item: Item): void {
+  /** @param hidden further characters that count towards the size of the page */
+  add(item: Item, hidden = 0): void {
     this.items.push(item)
-    this.#characters += JSON.stringify(item).length
+    this.#characters += JSON.stringify(item).length + hidden
   }
 }

@@ -12,9 +12,10 @@ import { flag, integer, optionalText } from '../../operation/field.ts'
 import { CLEAR_MAP, DELETE_KEY, GET_KEY, PREFIX, SET_KEY, SETTLE_CONFLICT } from '../../operation/maps.ts'
 import type { PlacedEvent } from '../http/stream.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
-import type { ConflictItem, EntryChange } from '../schema/answer/maps.ts'
-import { entryItem, listedItem } from '../schema/entry.ts'
+import type { ConflictItem, EntryChange, EntryItem } from '../schema/answer/maps.ts'
+import { entryItem, listedItem, previewItem } from '../schema/entry.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
+import { VALUE_LIMIT } from '../schema/message.ts'
 import { meantMap, readKey } from '../service/map-handle.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
 import { routeOf, type Target } from './operation-route.ts'
@@ -67,14 +68,16 @@ export const MAP_ROUTES: Routes = {
   'GET /api/entries': route({
     summary: 'List the entries of a map in the order of their keys.',
     access: { right: 'read', kind: 'map', name: 'map' },
-    query: { map: MAP, kind: KIND, ...KEYS, payloads: PAYLOADS },
+    query: { map: MAP, kind: KIND, ...KEYS, payloads: PAYLOADS, valueLimit: VALUE_LIMIT },
     answer: async (services, call) => {
       const { query, options } = call
+      const { payloads, valueLimit } = query
       const map = mapOfKind(services.troupe, await meantMap(services, call, 'read'))
       return keysOf(
         query,
         (range) => map.scan({ ...options, ...range }),
-        (entry) => listedItem(entry, query.payloads),
+        (entry) =>
+          payloads && valueLimit !== undefined ? previewItem(entry, valueLimit) : listedItem(entry, payloads),
       )
     },
   }),
@@ -147,7 +150,7 @@ interface KeysQuery {
 }
 
 /** Returns a page of the items that `scan` yields in the order of their keys. */
-async function keysOf<Found, Item extends { readonly key: string }>(
+async function keysOf<Found, Item extends Pick<EntryItem, 'key' | 'valueCharacters'>>(
   { prefix = '', after, limit }: KeysQuery,
   scan: (range: { readonly from: string; readonly until?: string; readonly limit: number }) => AsyncIterable<Found>,
   itemOf: (found: Found) => Item,
@@ -158,7 +161,9 @@ async function keysOf<Found, Item extends { readonly key: string }>(
   for await (const found of scan({ from, until: endOfPrefix(prefix), limit: limit + 1 })) {
     const last = page.items.at(-1)
     if (page.isFull && last !== undefined) return { items: page.items, next: last.key }
-    page.add(itemOf(found))
+    const item = itemOf(found)
+    // A cut value counts in full, because the server has read all of it.
+    page.add(item, item.valueCharacters)
   }
   return { items: page.items }
 }

@@ -2,11 +2,12 @@
 
 import { hasCrdtValue, type KindEntry } from '../../../api/data/map/map-kind.ts'
 import { badArgument, defined } from '../../../base/argument.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { messageOf, TroupeError } from '../../../base/error.ts'
 import { MANY_LIMIT_BYTES } from '../../../base/limit.ts'
 import { lossIn } from '../../../base/value/lost-value.ts'
 import type { EntryItem } from './answer/maps.ts'
 import { toJson } from './json-value.ts'
+import { cutValue } from './run.ts'
 
 /** How many keys are read at once. Each may have a megabyte. */
 export const READ_AT_ONCE = 128
@@ -25,6 +26,16 @@ export function entryItem(entry: AnyEntry, payloads: boolean): EntryItem {
 export function listedItem(entry: AnyEntry, payloads: boolean): EntryItem {
   const unreadable = payloads ? lossIn(entry) : undefined
   return unreadable === undefined ? entryItem(entry, payloads) : { ...entryItem(entry, false), unreadable }
+}
+
+/** Describes an entry with at most `limit` characters of its newest value. A bad value does not hide the others. */
+export function previewItem(entry: AnyEntry, limit: number): EntryItem {
+  const item = entryItem(entry, false)
+  try {
+    return hasCrdtValue(entry) ? item : { ...item, ...cutValue(entry.value, limit) }
+  } catch (error) {
+    return { ...item, unreadable: messageOf(error) }
+  }
 }
 
 /** Describes a key that was read. An absent key has the revision 0, and no value. */

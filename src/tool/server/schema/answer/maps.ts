@@ -42,9 +42,13 @@ export interface EntryItem {
   readonly revision: string
   /** The value of the entry. A list has it only if the request asked for payloads with `payloads=true`. */
   readonly value?: JsonValue
-  /** In a list: stands instead of a `value` that a disk has damaged, and names the key. */
+  /** Stands instead of a `value` that is longer than `valueLimit`: the beginning of its JSON. */
+  readonly valueStart?: string
+  /** Comes with `valueStart`: the length of the whole JSON. */
+  readonly valueCharacters?: number
+  /** In a list: stands instead of a `value` that a disk has damaged, or that `valueLimit` cannot cut, and says why. */
   readonly unreadable?: string
-  /** The older values of a key whose values are in conflict, the newest first. Programs may read or merge all of them. */
+  /** The older values of a key whose values are in conflict, the newest first. Absent with `valueLimit`. */
   readonly others?: readonly JsonValue[]
   /** The remaining time of the key in milliseconds, if it expires. */
   readonly ttl?: number
@@ -74,7 +78,7 @@ export interface WrittenAnswer {
 }
 
 /** A change of a map's entry, which is an event of `GET /api/watch`. */
-export interface EntryChange extends EntryItem {
+export interface EntryChange extends Omit<EntryItem, 'valueStart' | 'valueCharacters'> {
   /** `expired`: the key's time has ended, or its map is a cache and has dropped it. */
   readonly type: 'set' | 'delete' | 'expired'
   /** With `resume`: stands instead of a `value` that JSON cannot hold, and names the reason. */

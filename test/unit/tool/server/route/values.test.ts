@@ -178,3 +178,30 @@ test('a page of entries names a lost value, and has the others', async () => {
     items: [{ unreadable: expect.stringContaining("the key 'a'") }, { key: 'k', value: 1 }],
   })
 })
+
+const PREVIEWS = 'GET /api/entries?map=m&payloads=true&valueLimit=5'
+
+test('a page of entries cuts values at `valueLimit`, and shows them only to a reader who asks for them', async () => {
+  await time.until(storageOf(api.troupe).driver.maps.set('m', 'a', lostValue("the key 'a'"), {}))
+  await ask('PUT /api/value?map=m&key=b', 'a long text')
+  await ask(`PUT /api/value${KEY}`, 1)
+  const revision = expect.any(String)
+  expect(await ask(PREVIEWS, undefined, 'read:map')).toEqual({
+    items: [
+      { key: 'a', revision, unreadable: expect.stringContaining("the key 'a'") },
+      { key: 'b', revision, valueStart: '"a lo', valueCharacters: 13 },
+      { key: 'k', revision, value: 1 },
+    ],
+  })
+  expect(JSON.stringify(await ask('GET /api/entries?map=m&valueLimit=5'))).not.toContain('value')
+  for (const grant of ['write:map', 'read:map:other', 'read:cluster'])
+    expect(await ask(PREVIEWS, undefined, grant)).toMatchObject(failure('FORBIDDEN'))
+})
+
+test('a page of cut values ends after a few large ones, and the next page continues there', async () => {
+  for (const key of 'abcdef') await time.until(api.troupe.map(defineMap('m')).set(key, 'x'.repeat(1_000_000)))
+  const page = await ask(PREVIEWS)
+  expect(page).toHaveProperty('next', 'e')
+  expect(JSON.stringify(page).length).toBeLessThan(1000)
+  expect(await ask(`${PREVIEWS}&after=e`)).toMatchObject({ items: [{ key: 'f' }] })
+})
