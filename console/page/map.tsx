@@ -13,12 +13,16 @@ import { Entry } from '../part/entry.tsx'
 import { Failed, Missing } from '../part/failure.tsx'
 import { Filter } from '../part/filter.tsx'
 import { KeyLink } from '../part/key-link.tsx'
+import { keyWidth } from '../part/message-state.tsx'
 import { PageButtons } from '../part/page-buttons.tsx'
 import { Ranges } from '../part/ranges.tsx'
 import { type Column, Table } from '../part/table.tsx'
 import { Empty, Span } from '../part/text.tsx'
+import { LINE_CHARACTERS, ValueLine } from '../part/value.tsx'
 
 const LIMIT = 100
+/** Longer keys wrap, and leave room for the values. */
+const KEY_PX = 200
 
 export function MapPage(): VNode {
   const { query } = address.value
@@ -60,7 +64,7 @@ export function MapPage(): VNode {
           {kind !== 'paxos' && <ActionButton action={clearing(map, kind)} />}
         </div>
       </header>
-      <div class="split">
+      <div class="split map">
         {hasConflicts ? <Conflicts map={map} /> : <Entries map={map} kind={kind} />}
         <div class="aside">
           {isAdding && <Entry key="new" map={map} kind={kind} close={() => setIsAdding(false)} />}
@@ -93,7 +97,8 @@ function clearing(map: string, kind: string): Action {
 function Entries({ map, kind }: { readonly map: string; readonly kind: string }): VNode {
   const { query } = address.value
   const [prefix, after] = ['prefix', 'after'].map((name) => query.get(name) ?? undefined)
-  const { answer, error } = useLive<EntriesAnswer>(`entries?${queryText({ map, kind, prefix, after, limit: LIMIT })}`)
+  const range = { prefix, after, limit: LIMIT, payloads: true, valueLimit: LINE_CHARACTERS }
+  const { answer, error } = useLive<EntriesAnswer>(`entries?${queryText({ map, kind, ...range })}`)
   const contested = useConflicts(kind === 'eventual' ? { map, prefix, after } : undefined)?.items ?? []
   if (answer === undefined) return <Missing error={error} />
   if (answer.items.length === 0) {
@@ -104,9 +109,9 @@ function Entries({ map, kind }: { readonly map: string; readonly kind: string })
       <ConflictLink query={{ map, prefix, after, key }}>in conflict</ConflictLink>
     )
   const columns = [
-    KEY_COLUMN,
-    // An eventually consistent map has no revisions.
-    kind === 'eventual' ? { title: 'State', width: 130, cell: flag } : REVISION_COLUMN,
+    { ...KEY_COLUMN, width: Math.min(KEY_PX, keyWidth(answer.items)) },
+    VALUE_COLUMN,
+    ...(contested.length > 0 ? [{ title: 'State', width: 90, cell: flag }] : []),
     ...(answer.items.some(({ ttl }) => ttl !== undefined) ? [EXPIRY_COLUMN] : []),
   ]
   return (
@@ -114,7 +119,7 @@ function Entries({ map, kind }: { readonly map: string; readonly kind: string })
       {error !== undefined && <Failed error={error} />}
       <Table caption="Keys" columns={columns} items={answer.items} keyOf={({ key }) => key} />
       <p class="pages">
-        {answer.items.length} keys
+        {counted(answer.items.length, 'key')}
         <PageButtons next={answer.next} />
       </p>
     </div>
@@ -123,11 +128,11 @@ function Entries({ map, kind }: { readonly map: string; readonly kind: string })
 
 const KEY_COLUMN: Column<EntryItem> = { title: 'Key', cell: ({ key }) => <KeyLink>{key}</KeyLink> }
 
-const REVISION_COLUMN: Column<EntryItem> = {
-  title: 'Revision',
-  isNumber: true,
-  width: 180,
-  cell: ({ revision }) => <span class="code">{revision}</span>,
+const VALUE_COLUMN: Column<EntryItem> = {
+  title: 'Value',
+  isProse: true,
+  cell: (item) =>
+    item.unreadable === undefined ? <ValueLine {...item} /> : <span class="bad">{item.unreadable}</span>,
 }
 
 const EXPIRY_COLUMN: Column<EntryItem> = {
