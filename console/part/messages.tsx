@@ -1,15 +1,18 @@
 /** The messages of a queue by their state. Payloads and errors are fetched only when somebody asks for them. */
 
 import type { ComponentChildren, VNode } from 'preact'
+import { useEffect } from 'preact/hooks'
+import type { FinishedAnswer } from '../../src/tool/server/schema/answer/history.ts'
 import type {
   CausesAnswer,
   MessageItem,
   MessagesAnswer,
   QueueItem,
 } from '../../src/tool/server/schema/answer/queues.ts'
-import { address, changeList, queryText } from '../address.ts'
+import { address, changeList, changeQuery, queryText } from '../address.ts'
 import { useEngineHas } from '../api/engine.ts'
 import { useLive } from '../api/live.ts'
+import { call } from '../api/request.ts'
 import { count, counted } from '../number.ts'
 import { ActionButton } from './action.tsx'
 import { Causes, causeText } from './causes.tsx'
@@ -34,6 +37,14 @@ import { LINE_CHARACTERS, ValueLine } from './value.tsx'
 
 /** A longer page would push the charts far down. */
 const LIMIT = 25
+const TABS = [
+  ['waiting', 'Waiting'],
+  ['delayed', 'Delayed'],
+  ['leased', 'With workers'],
+  ['dead', 'Dead letters'],
+] as const
+
+type Tab = (typeof TABS)[number]
 
 interface MessagesProps {
   readonly queue: string
@@ -48,6 +59,7 @@ type Selection = { readonly queue: string } & {
 export function Messages({ queue, counts: whole }: MessagesProps): VNode {
   const given = Object.fromEntries([...address.value.query].filter(([, value]) => value !== ''))
   const { state = 'waiting', key, filter, reason, after } = given
+  const isOpening = useOpening(queue)
   const isHistory = state === 'history'
   const hasCauses = state === 'dead' || state === 'delayed'
   // Each state has its own causes, so each has its own parameter.
@@ -90,9 +102,47 @@ export function Messages({ queue, counts: whole }: MessagesProps): VNode {
         <Causes answer={causes} chosen={cause} choose={(one) => changeList({ [`${state}Cause`]: one })} />
       )}
       {answer !== undefined && error !== undefined && <Failed error={error} />}
-      {answer === undefined ? <Missing error={error} /> : <MessageList queue={queue} state={state} answer={answer} />}
+      {answer === undefined || (isOpening && answer.total === 0) ? (
+        <Missing error={error} />
+      ) : (
+        <MessageList queue={queue} state={state} answer={answer} />
+      )}
     </section>
   )
+}
+
+function useTabs(): readonly Tab[] {
+  const has = useEngineHas()
+  return TABS.filter(([state]) => state !== 'leased' || has('queues.held'))
+}
+
+/**
+ * Writes the first tab with messages into an address that names none, so that the tab stays when the numbers change.
+ * Returns whether the choice is pending.
+ */
+function useOpening(queue: string): boolean {
+  const tabs = useTabs()
+  const isOpening = !address.value.query.get('state')
+  useEffect(() => {
+    if (!isOpening) return
+    let isWanted = true
+    void firstFilled(queue, tabs)
+      .catch(() => 'waiting')
+      .then((state) => isWanted && changeQuery({ state }))
+    return () => {
+      isWanted = false
+    }
+  }, [queue, isOpening, tabs.length])
+  return isOpening
+}
+
+/** Asks the server, because a live answer may date from an earlier visit. Rejects for an empty queue without a history. */
+async function firstFilled(queue: string, tabs: readonly Tab[]): Promise<string> {
+  const counts = await call<QueueItem>('GET', 'queue', { queue })
+  const filled = tabs.find(([state]) => counts[state] > 0)
+  if (filled !== undefined) return filled[0]
+  const { items } = await call<FinishedAnswer>('GET', 'queue/history', { queue, limit: 1 })
+  return items.length > 0 ? 'history' : 'waiting'
 }
 
 function Filters({ state, cause }: { readonly state: string; readonly cause: string | undefined }): VNode {
@@ -112,20 +162,13 @@ function Filters({ state, cause }: { readonly state: string; readonly cause: str
 }
 
 function Head({ counts, children }: Pick<MessagesProps, 'counts'> & { readonly children?: ComponentChildren }): VNode {
-  const has = useEngineHas()
-  const states = [
-    ['waiting', 'Waiting'],
-    ['delayed', 'Delayed'],
-    ['leased', 'With workers'],
-    ['dead', 'Dead letters'],
-  ] as const
-  const choices = states
-    .filter(([state]) => state !== 'leased' || has('queues.held'))
-    .map(([state, title]) => [state, `${title} ${counts === undefined ? '' : count(counts[state])}`] as const)
+  const choices = useTabs().map(
+    ([state, title]) => [state, `${title} ${counts === undefined ? '' : count(counts[state])}`] as const,
+  )
   return (
     <header class="head">
       <h2>Messages</h2>
-      <Choice name="state" label="State" choices={[...choices, ['history', 'History']]} />
+      <Choice name="state" label="State" usual="" choices={[...choices, ['history', 'History']]} />
       <div class="buttons">
         <PayloadSwitch />
         {children}
