@@ -50,7 +50,7 @@ const SHORT_ROWS = 120
 const POINTER_MS = 8_000
 
 const PHONE = matchMedia('(max-width: 760px)')
-const isPhone = signal(PHONE.matches)
+export const isPhone = signal(PHONE.matches)
 
 PHONE.addEventListener('change', () => {
   isPhone.value = PHONE.matches

@@ -9,7 +9,7 @@ import { type Call, callsOf, isFailure, mayFork, titleOf, waitsOf } from '../cal
 import { duration } from '../time.ts'
 import { CallDetails, Outcome } from './call-details.tsx'
 import { Choice, Filter } from './filter.tsx'
-import { type Column, Table } from './table.tsx'
+import { type Column, isPhone, Table } from './table.tsx'
 import { Empty } from './text.tsx'
 import { Ticks } from './waterfall.tsx'
 
@@ -32,8 +32,6 @@ const KEYS = {
 }
 /** A bar shows only so many of its latest attempts. */
 const MOST_PIECES = 50
-/** Up to this width of the screen, the bars take the place of the durations. */
-const NARROW_PX = 760
 
 interface Axis {
   readonly start: number
@@ -110,20 +108,25 @@ function axisOf(calls: readonly Call[], now: number): Axis {
 }
 
 function columnsOf(axis: Axis): readonly Column<Call>[] {
-  const isNarrow = innerWidth <= NARROW_PX
-  const columns: readonly Column<Call>[] = [
-    { title: 'Call', width: isNarrow ? 140 : 220, cell: (call) => <Name call={call} /> },
-    { title: 'State', width: isNarrow ? 84 : 140, cell: (call) => <Outcome call={call} /> },
-    {
-      title: 'Duration',
-      isNumber: true,
-      width: 92,
-      cell: ({ kind, events, start, end = axis.now }) =>
-        kind !== 'run' && events.length > 0 && duration(Math.max(0, end - start)),
-    },
-    { title: 'Time', head: <Ticks ms={axis.end - axis.start} />, cell: (call) => <Bar call={call} axis={axis} /> },
+  const head = <Ticks ms={axis.end - axis.start} />
+  const durationOf = ({ kind, events, start, end = axis.now }: Call): string | false =>
+    kind !== 'run' && events.length > 0 && duration(Math.max(0, end - start))
+  // On a phone, the bar lies below the texts, so that both have the whole width.
+  const stacked = (call: Call): VNode => (
+    <div class="stacked">
+      <Name call={call} />
+      <Outcome call={call} />
+      <span>{durationOf(call)}</span>
+      <Bar call={call} axis={axis} />
+    </div>
+  )
+  if (isPhone.value) return [{ title: 'Call', head, cell: stacked }]
+  return [
+    { title: 'Call', width: 220, cell: (call) => <Name call={call} /> },
+    { title: 'State', width: 140, cell: (call) => <Outcome call={call} /> },
+    { title: 'Duration', isNumber: true, width: 92, cell: durationOf },
+    { title: 'Time', head, cell: (call) => <Bar call={call} axis={axis} /> },
   ]
-  return columns.filter(({ isNumber }) => !(isNarrow && isNumber))
 }
 
 function Name({ call }: { readonly call: Call }): VNode {
