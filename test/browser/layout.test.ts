@@ -1,7 +1,8 @@
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { defineQueue, defineWorkflow, open, type Troupe } from '../../src/entry/index.ts'
+import { defineMap, defineQueue, defineWorkflow, open, type Troupe } from '../../src/entry/index.ts'
 import { until } from '../process/os-process.ts'
+import { SCRIPT } from './data.ts'
 import { browserPath, Site } from './site.ts'
 
 const LONG_TIMEOUT = { timeout: 180_000 }
@@ -38,12 +39,19 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
 
   beforeAll(async () => {
     const welcome = defineWorkflow('welcome', async () => fail())
+    const order = defineWorkflow('order', async (run) => {
+      await run.step('reserve-stock', () => 1)
+      await run.step('tell-the-warehouse-and-the-carrier-about-the-parcel', () => 1)
+      await run.signal('confirmed', { timeout: 300 }).catch(() => undefined)
+      await run.signal('paid')
+    })
     site = await Site.open(1)
-    troupe = await open({ connect: site.cluster.addresses, workflows: [welcome] })
+    troupe = await open({ connect: site.cluster.addresses, workflows: [welcome, order] })
     const mails = troupe.queue(defineQueue('mails', { maxAttempts: 1, history: true }))
     mails.work(fail)
     for (let at = 0; at < 30; at++) await mails.send({ at }, { key: `customer-${at}@example.org` })
     await troupe.workflow(welcome).start(undefined, { id: 'ann' })
+    await troupe.workflow(order).start(undefined, { id: 'ann' })
     await until(async () => (await mails.stats()).dead === 30)
     page = await site.visit()
     page.setDefaultTimeout(LONG_TIMEOUT.timeout)
@@ -78,6 +86,72 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
     await page.getByRole('button', { name: /^Show.* errors$/ }).click()
     const error = page.getByRole('table', { name }).getByText(TEXT).first()
     expect([await error.textContent(), await isReadable(error)]).toEqual([expect.stringContaining('503'), true])
+  })
+
+  test.each([1280, 390])(
+    '%i pixels show the values of a map as text with their expiry, and no revisions',
+    async (width) => {
+      const sessions = troupe.map(defineMap('sessions'))
+      const { revision } = await sessions.set('ann', { name: 'Ann' }, { ttl: '3d' })
+      await sessions.set('bob', `${SCRIPT}${'x'.repeat(500_000)}`)
+      await show('map?map=sessions', width)
+      const table = page.getByRole('table', { name: 'Keys' })
+      expect(await isReadable(table.getByText('{"name":"Ann"}'))).toBe(true)
+      expect(await isReadable(table.getByText(/^2 d 23 h|^3 d/))).toBe(true)
+      const text = await table.textContent()
+      expect(text).toContain('"<script>document.title')
+      expect(text).not.toContain(`${revision}`)
+      expect(text?.length).toBeLessThan(400)
+      expect(await page.title()).not.toBe('stolen')
+    },
+  )
+
+  test('a queue opens on the first tab that has messages, and stays on it', async () => {
+    const tab = (name: string): Promise<void> => page.getByRole('radio', { name, checked: true }).waitFor()
+    const queue = troupe.queue(defineQueue('later', { history: true }))
+    await queue.send(1, { delay: '1h' })
+    await show('queue?queue=mails', 1280)
+    await tab('Dead letters 30')
+    await page.getByRole('group', { name: 'State' }).getByText('Waiting').click()
+    await page.reload()
+    await tab('Waiting 0')
+    await show('queue?queue=later', 1280)
+    await tab('Delayed 1')
+    await queue.send(2)
+    await page.getByRole('radio', { name: 'Waiting 1' }).waitFor()
+    await tab('Delayed 1')
+  })
+
+  test('a queue without open messages opens on its history, if it has one', async () => {
+    for (const history of [true, false]) {
+      const queue = troupe.queue(defineQueue(`done-${history}`, { history }))
+      queue.work(() => 1)
+      await queue.request(1)
+      if (history) await until(async () => !(await queue.history()[Symbol.asyncIterator]().next()).done)
+      await show(`queue?queue=done-${history}`, 1280)
+      await page.getByRole('radio', { name: history ? 'History' : 'Waiting', checked: true }).waitFor()
+    }
+  })
+
+  test.each([390, 320])("a run's timeline fits %i pixels, also after the screen has turned", async (width) => {
+    await show('run?workflow=order&id=ann', 844)
+    const table = page.getByRole('table', { name: 'Timeline' })
+    await table.getByText('waiting').waitFor()
+    await page.setViewportSize({ width, height: 900 })
+    await expect
+      .poll(() =>
+        table
+          .locator('.lane')
+          .first()
+          .evaluate((lane) => lane.clientWidth),
+      )
+      .toBeGreaterThan(width - 40)
+    expect((await table.boundingBox())?.width).toBeLessThan(width)
+    for (const text of [table.getByRole('link', { name: 'reserve-stock' }), table.getByText('timed out')])
+      expect(await isReadable(text)).toBe(true)
+    // A long table renders only its visible rows, and counts on this height.
+    const heights = await table.locator('tbody tr').evaluateAll((rows) => rows.map((row) => row.offsetHeight))
+    expect(new Set(heights.slice(1))).toEqual(new Set([31]))
   })
 
   test('a desktop shows the whole address of a node, and whole keys', async () => {
