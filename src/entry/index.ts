@@ -104,6 +104,7 @@ export type {
 } from '../api/data/map/eventual-map.ts'
 export type { Lifetime } from '../api/data/map/expiry.ts'
 export type {
+  AnyMapOptions,
   GetOptions as ExactGetOptions,
   IncrementOptions as ExactIncrementOptions,
   ManyWriteOptions as ExactManyWriteOptions,
@@ -118,6 +119,7 @@ export type {
   PaxosMapOptions,
   PaxosSchemaOptions,
   RememberOptions as ExactRememberOptions,
+  SchemaOption,
   SelfFitting,
   SwapOptions as ExactSwapOptions,
   TroupeMap,
@@ -210,6 +212,7 @@ export type {
   TroupeQueue,
 } from '../api/message/queue/troupe-queue.ts'
 export type {
+  AnyQueueOptions,
   DeduplicateOptions as ExactDeduplicateOptions,
   PerKeyOptions as ExactPerKeyOptions,
   QueueDefinition,
@@ -323,7 +326,7 @@ export type {
   TroupeWith,
   WithoutOptions,
 } from '../api/runtime/troupe-with.ts'
-export { defineWorkflow } from '../api/workflow/definition/define.ts'
+export { type AnyWorkflowOptions, defineWorkflow, type OptionsArgument } from '../api/workflow/definition/define.ts'
 export type {
   DeletedRuns,
   ForkOptions as ExactForkOptions,
@@ -380,6 +383,7 @@ export { isTroupeError, TroupeError } from '../base/error.ts'
 export type { DetailsByCode } from '../base/error-details.ts'
 export type { Random } from '../base/random.ts'
 export type { Millis, Timer, WallMillis } from '../base/time.ts'
+export type { Unchecked } from '../base/unchecked.ts'
 export type {
   Acceptance,
   Accepted,
@@ -607,7 +611,7 @@ export type {
   Watches,
   WatchOptions,
 } from './driver.ts'
-export type { Loose, Unchecked } from './loose/loose.ts'
+export type { Loose } from './loose/loose.ts'
 export type {
   AcknowledgeOptions,
   ActivateOptions,

@@ -11,6 +11,7 @@ import {
 import { checkedDuration, checkedDurationOrInfinity, type Duration } from '../../base/duration.ts'
 import { renamed } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
+import type { Unchecked } from '../../base/unchecked.ts'
 import type {
   CallOptions,
   DeduplicationMode,
@@ -21,7 +22,7 @@ import type {
 } from '../../contract/contract.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { checkBound } from '../data/key.ts'
-import type { SelfFitting } from '../data/map/map.ts'
+import type { SchemaOption, SelfFitting } from '../data/map/map.ts'
 import { checkName, checkSchema, placedName } from '../data/name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../data/schema.ts'
 import { checkedValues, type Jsonified, type JsonOptions, type ValuesOption } from '../data/values.ts'
@@ -176,6 +177,16 @@ export interface QueueResultOptions<Schema> extends QueueOptions {
   readonly result: Schema
 }
 
+/** All options of a queue. The compiler explains a wrong option by this type. */
+export interface AnyQueueOptions<Schema extends StandardSchema = StandardSchema, Result = StandardSchema>
+  extends QueueOptions,
+    ValuesOption {
+  /** See {@link QueueSchemaOptions}. */
+  readonly schema?: SchemaOption<Schema>
+  /** See {@link QueueResultOptions}. */
+  readonly result?: Result
+}
+
 const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'schema',
   'values',
@@ -225,6 +236,11 @@ const WEIGHT_LIMIT = 1000
  * const emails = defineQueue('emails', { schema: z.object({ to: z.string() }), maxAttempts: 8, perKey: { concurrency: 2
  * } })
  */
+export function defineQueue(
+  this: never,
+  name: string,
+  options: AnyQueueOptions,
+): QueueDefinition<Unchecked, Unchecked, Unchecked>
 export function defineQueue<Schema extends StandardSchema, Result extends StandardSchema>(
   name: string,
   options: QueueSchemaOptions<Schema & SelfFitting<Schema>> & QueueResultOptions<Result & SelfFitting<Result>>,
@@ -245,11 +261,21 @@ export function defineQueue<Value = unknown, Result = unknown>(
   name: string,
   options?: QueueOptions & { readonly result?: StandardSchema<unknown, Result> },
 ): QueueDefinition<Value, Value, Result>
-export function defineQueue(
+// The first and the last signature serve only wrong calls: see decision 128.
+export function defineQueue<
+  Value = unknown,
+  Result = unknown,
+  Schema extends StandardSchema = never,
+  ResultSchema extends StandardSchema = never,
+>(
   name: string,
-  options: QueueOptions &
-    ValuesOption & { readonly schema?: StandardSchema | undefined; readonly result?: StandardSchema } = {},
-): QueueDefinition<unknown> {
+  options?: AnyQueueOptions<
+    Schema,
+    [ResultSchema] extends [never] ? StandardSchema<unknown, Result> : SelfFitting<ResultSchema>
+  >,
+): QueueDefinition<Value, Value, Result>
+export function defineQueue(name: string, given: object = {}): QueueDefinition<unknown> {
+  const options: AnyQueueOptions = given
   checkName('the name of a queue', name)
   refuseUnknownOptions('defineQueue', options, DEFINITION_OPTIONS)
   const { schema, result, history, placement, keepRules = false, retry = exponentialDelay({ jitter: 0.2 }) } = options

@@ -1,7 +1,6 @@
 /** Derives the exported type of options from the exact one, which the calls take. */
 
-/** A value that fits every type, and that every value fits. */
-export type Unchecked = ReturnType<JSON['parse']>
+import type { Unchecked } from '../../base/unchecked.ts'
 
 /**
  * Options whose `Fields` accept a text, such as `'5s'`, and can be read as a number. The compiler does not check these

@@ -120,8 +120,9 @@ import type {
   WorkflowOptions as ExactWorkflowOptions,
 } from '../../api/workflow/definition/workflow.ts'
 import type { Duration } from '../../base/duration.ts'
+import type { Unchecked } from '../../base/unchecked.ts'
 import type { SignalOptions as ExactSignalOptions } from '../../platform/signals.ts'
-import type { Loose, Unchecked } from './loose.ts'
+import type { Loose } from './loose.ts'
 
 export type ActorCallOptions = Loose<ExactActorCallOptions, 'timeout'>
 export type Child = Exclude<ExactChild, ExactChildOptions> | ChildOptions

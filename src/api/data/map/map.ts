@@ -11,6 +11,7 @@ import {
   rangedName,
 } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
+import type { Unchecked } from '../../../base/unchecked.ts'
 import type {
   Accepted,
   CallOptions,
@@ -113,6 +114,24 @@ export interface MapSchemaOptions<Schema> extends MapOptions, ValuesOption {
 export type SelfFitting<Schema extends StandardSchema> =
   OutputOf<Schema> extends InputOf<Schema> ? Schema : 'the schema must accept what it returns'
 
+/** Like {@link SelfFitting}, and also explains a schema beside a type argument, which leaves `Schema` at `never`. */
+export type SchemaOption<Schema extends StandardSchema> = [Schema] extends [never]
+  ? 'leave out the type argument: the schema gives the type'
+  : SelfFitting<Schema>
+
+/**
+ * The options of all kinds of maps. The compiler explains a wrong option by this type. No options fit it, because they
+ * lack `error`: a call needs the signature of one kind.
+ */
+export type AnyMapOptions<Schema extends StandardSchema, Value> = (
+  | (MapOptions & { readonly consensus?: undefined; readonly merge?: "only with consistency: 'eventual'" })
+  | (EventualMapOptions<'last-writer-wins' | 'keep-both' | MergeFunction<Value> | Crdt<unknown, unknown>> & {
+      readonly consensus?: undefined
+    })
+  | (PaxosMapOptions & { readonly consistency?: 'strong'; readonly merge?: "only with consistency: 'eventual'" })
+) &
+  ValuesOption & { readonly schema?: SchemaOption<Schema> } & { readonly error: 'these options cannot be combined' }
+
 const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'schema',
   'values',
@@ -138,6 +157,11 @@ const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
  * const online = defineMap<string>('online', { consistency: 'eventual', merge: 'last-writer-wins' })
  * const flags = defineMap<boolean>('flags', { consensus: 'paxos' })
  */
+export function defineMap(
+  this: never,
+  name: string,
+  options: AnyMapOptions<StandardSchema, Unchecked>,
+): MapDefinition<Unchecked>
 export function defineMap<Schema extends StandardSchema>(
   name: string,
   options: PaxosSchemaOptions<Schema & SelfFitting<Schema>>,
@@ -187,12 +211,15 @@ export function defineMap<Schema extends StandardSchema>(
   >,
 ): EventualMapDefinition<OutputOf<Schema>, InputOf<Schema>>
 export function defineMap<Value = unknown>(name: string, options?: MapOptions): MapDefinition<Value>
-// The compiler explains a wrong option by the last signature. So the usual one comes again.
-export function defineMap<Schema extends StandardSchema>(
+// The first and the last two signatures serve only wrong calls: see decision 128.
+export function defineMap<Value = unknown>(name: string, options: AnyMapOptions<never, Value>): MapDefinition<Value>
+export function defineMap<Schema extends StandardSchema = never>(
   name: string,
-  options: MapSchemaOptions<Schema & SelfFitting<Schema>>,
+  // `Parameters<typeof defineMap>` takes the first branch, and stays what it was.
+  options: StandardSchema extends Schema ? MapSchemaOptions<Schema> : AnyMapOptions<Schema, Unchecked>,
 ): MapDefinition<OutputOf<Schema>, InputOf<Schema>>
-export function defineMap(name: string, options: AnyOptions = {}): object {
+export function defineMap(name: string, given: object = {}): object {
+  const options: AnyOptions = given
   checkName('the name of a map', name)
   refuseUnknownOptions('defineMap', options, DEFINITION_OPTIONS)
   const { schema, consistency = 'strong', onPartition, placement, merge, sharding = 'hash' } = options

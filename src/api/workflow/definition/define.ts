@@ -6,6 +6,7 @@ import { isTroupeError } from '../../../base/error.ts'
 import { renamed } from '../../../base/former-names.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
+import type { Unchecked } from '../../../base/unchecked.ts'
 import { checkName, checkSchema } from '../../data/name.ts'
 import { checkedRule } from '../../data/rate-limit.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
@@ -24,6 +25,20 @@ import type {
   WorkflowOptions,
   WorkflowRun,
 } from './workflow.ts'
+
+/** All options of a workflow. The compiler explains a wrong option by this type. */
+export interface AnyWorkflowOptions<Input, Schema, Schemas, Rules> extends WorkflowOptions<Input>, ValuesOption<Rules> {
+  /** Checks the input, and gives it its type. */
+  readonly input?: Schema
+  /** Names the signals with their schemas. Other signals are refused. */
+  readonly signals?: Schemas
+}
+
+/**
+ * Options that a call must have, which leaves `Mark` at `never`. So a call without options has one signature and a plain
+ * error. In `Parameters<typeof defineWorkflow>`, they are optional.
+ */
+export type OptionsArgument<Options, Mark> = unknown extends Mark ? [options?: Options] : [options: Options]
 
 const OPTIONS: ReadonlySet<string> = new Set([
   'input',
@@ -55,6 +70,13 @@ const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['concurrency', 'rate'])
  *   return held.parcel
  * })
  */
+export function defineWorkflow(
+  this: never,
+  name: string,
+  code: (run: WorkflowRun, input: Unchecked) => Promise<unknown>,
+  options: AnyWorkflowOptions<Unchecked, StandardSchema, SignalSchemas, 'json'>,
+): WorkflowDefinition<Unchecked, Unchecked, Unchecked>
+/** Defines a workflow with schemas for its input and its signals. */
 export function defineWorkflow<
   Schema extends StandardSchema,
   Result,
@@ -104,6 +126,31 @@ export function defineWorkflow<
   name: string,
   code: (run: WorkflowRun<Signals, NoInfer<Input>, NoInfer<Rules>>, input: Input) => Promise<Result>,
   options?: WorkflowOptions<Input> & ValuesOption<Rules> & JsonFitting<{ input: Input; signals: Signals }, Rules>,
+): WorkflowDefinition<Input, AfterRules<Exclude<Result, Continuation>, NoInfer<Rules>>, Signals>
+// The first and the last signature serve only wrong calls: see decision 128.
+export function defineWorkflow<
+  Schema extends StandardSchema,
+  const Schemas extends SignalSchemas,
+  Input = Unchecked,
+  Result = unknown,
+  Signals = Unchecked,
+  Rules extends 'json' | undefined = undefined,
+  Mark = never,
+>(
+  name: string,
+  code: (
+    run: WorkflowRun<
+      SignalSchemas extends Schemas ? Signals : ReceivedSignals<Schemas>,
+      StandardSchema extends Schema ? NoInfer<Input> : InputOf<Schema>,
+      NoInfer<Rules>
+    >,
+    input: StandardSchema extends Schema ? Input : OutputOf<Schema>,
+  ) => Promise<Result>,
+  ...options: OptionsArgument<
+    AnyWorkflowOptions<StandardSchema extends Schema ? Input : OutputOf<Schema>, Schema, Schemas, Rules> &
+      JsonFitting<{ input: Input; signals: Signals }, Rules>,
+    Mark
+  >
 ): WorkflowDefinition<Input, AfterRules<Exclude<Result, Continuation>, NoInfer<Rules>>, Signals>
 export function defineWorkflow(
   name: string,

@@ -1,0 +1,2 @@
+/** A value that fits every type, and that every value fits. */
+export type Unchecked = ReturnType<JSON['parse']>
