@@ -97,6 +97,7 @@ export async function writePages(entries, out) {
   app.converter.on('resolveBegin', ({ project }) => showExact(project), 1001)
   app.converter.on('resolveBegin', ({ project }) => divide(project, index), 1000)
   app.converter.on('resolveEnd', ({ project }) => hideDeprecated(project), 1000)
+  app.converter.on('resolveEnd', ({ project }) => hideWrongCalls(project), 1000)
   const project = await app.convert()
   if (project === undefined) throw new Error('TypeDoc could not read the declarations: see its errors above')
   await app.generateOutputs(project)
@@ -139,6 +140,18 @@ function divide(project, index) {
     entry.comment = summary(`All exports of \`troupe/${entry.name}\`.`)
     project.removeChild(entry)
     project.addChild(entry)
+  }
+}
+
+/**
+ * Hides the signatures that serve only wrong calls, and their types: see decision 128.
+ * @param {import('typedoc').ProjectReflection} project
+ */
+function hideWrongCalls(project) {
+  const names = /\b(Any(Queue|Map|Workflow)Options|OptionsArgument|SchemaOption)\b/
+  for (const item of project.getReflectionsByKind(ReflectionKind.SomeExport | ReflectionKind.CallSignature)) {
+    const text = item.isSignature() ? item.parameters?.map(({ type }) => type).join() : item.name
+    if (names.test(text ?? '')) project.removeReflection(item)
   }
 }
 

@@ -76,7 +76,6 @@ export function defineWorkflow(
   code: (run: WorkflowRun, input: Unchecked) => Promise<unknown>,
   options: AnyWorkflowOptions<Unchecked, StandardSchema, SignalSchemas, 'json'>,
 ): WorkflowDefinition<Unchecked, Unchecked, Unchecked>
-/** Defines a workflow with schemas for its input and its signals. */
 export function defineWorkflow<
   Schema extends StandardSchema,
   Result,
