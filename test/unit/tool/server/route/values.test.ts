@@ -183,7 +183,7 @@ const PREVIEWS = 'GET /api/entries?map=m&payloads=true&valueLimit=5'
 
 test('a page of entries cuts values at `valueLimit`, and shows them only to a reader who asks for them', async () => {
   await time.until(storageOf(api.troupe).driver.maps.set('m', 'a', lostValue("the key 'a'"), {}))
-  await ask('PUT /api/value?map=m&key=b', 'a long text')
+  await time.until(api.troupe.map(defineMap('m')).set('b', 'a long text'))
   await ask(`PUT /api/value${KEY}`, 1)
   const revision = expect.any(String)
   expect(await ask(PREVIEWS, undefined, 'read:map')).toEqual({
