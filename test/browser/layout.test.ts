@@ -119,7 +119,7 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
     await tab('Delayed 1')
     await queue.send(2)
     await page.getByRole('radio', { name: 'Waiting 1' }).waitFor()
-    await tab('Delayed 1')
+    expect(await page.getByRole('radio', { name: 'Delayed 1' }).isChecked()).toBe(true)
   })
 
   test('a queue without open messages opens on its history, if it has one', async () => {
@@ -129,7 +129,8 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
       await queue.request(1)
       if (history) await until(async () => !(await queue.history()[Symbol.asyncIterator]().next()).done)
       await show(`queue?queue=done-${history}`, 1280)
-      await page.getByRole('radio', { name: history ? 'History' : 'Waiting', checked: true }).waitFor()
+      const tab = page.getByRole('radio', { name: history ? 'History' : 'Waiting' })
+      await expect.poll(() => tab.isChecked(), LONG_TIMEOUT).toBe(true)
     }
   })
 
