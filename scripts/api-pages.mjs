@@ -220,6 +220,7 @@ export async function writePages(entries, out) {
   app.converter.on('resolveBegin', ({ project }) => showExact(project), 1001)
   app.converter.on('resolveBegin', ({ project }) => divide(project, index), 1000)
   app.converter.on('resolveEnd', ({ project }) => hideDeprecated(project), 1000)
+  app.converter.on('resolveEnd', ({ project }) => hideWrongCalls(project), 1000)
   const project = await app.convert()
   if (project === undefined) throw new Error('TypeDoc could not read the declarations: see its errors above')
   await app.generateOutputs(project)
@@ -274,6 +275,18 @@ function divide(project, index) {
     const links = parts.map((part) => `[${part.name}](${part.name}.md)`)
     const page = pages.get(name) ?? driver
     page?.comment?.summary.push({ kind: 'text', text: `\n\nSee also ${links.join(', ')}.` })
+  }
+}
+
+/**
+ * Hides the signatures that serve only wrong calls, and their types: see decision 128.
+ * @param {import('typedoc').ProjectReflection} project
+ */
+function hideWrongCalls(project) {
+  const names = /\b(Any(Queue|Map|Workflow)Options|OptionsArgument|SchemaOption)\b/
+  for (const item of project.getReflectionsByKind(ReflectionKind.SomeExport | ReflectionKind.CallSignature)) {
+    const text = item.isSignature() ? item.parameters?.map(({ type }) => type).join() : item.name
+    if (names.test(text ?? '')) project.removeReflection(item)
   }
 }
 
