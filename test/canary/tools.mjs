@@ -5,9 +5,9 @@ const MIGRATION = ['--workload', 'migration']
 
 export const TOOLS = [
   {
-    name: 'execute the writes of a conversion whose warrant has ended',
+    name: 'execute the writes of a conversion whose fencing token has ended',
     file: 'native/engine/cluster/node/store/leaderless.js',
-    find: '!this.eventual.hasWarrant(warrant)',
+    find: '!this.eventual.hasFencingToken(token)',
     replace: 'false',
     seeds: 40,
     options: CONVERSION,

@@ -143,8 +143,8 @@ test(
       const groups = await groupsOf(next)
       const hub = groups.find(({ shard }) => shard === 'meta')?.leader
       return groups.filter(({ group, leader }) => {
-        const heirs = [next, hub, planned.find((one) => one.group === group)?.leader]
-        return moved.some((one) => one.group === group) && (leader === busiest || !heirs.includes(leader))
+        const successors = [next, hub, planned.find((one) => one.group === group)?.leader]
+        return moved.some((one) => one.group === group) && (leader === busiest || !successors.includes(leader))
       })
     }
     // A leader whose disk stalls steps aside for a while.

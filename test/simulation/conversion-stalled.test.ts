@@ -175,7 +175,7 @@ test('a change of the kind waits for a member that is down, and bars nothing mea
   expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'm', kind: 'strong', keys: 1 }])
 })
 
-test('a cluster of level 4, which has no warrants, changes the kind of a map as before', { tags: 'long' }, async () => {
+test('a cluster of level 4, which has no tokens, changes the kind of a map as before', { tags: 'long' }, async () => {
   const scene = await Scene.begin({ nodes: 1, level: 4 })
   onTestFinished(() => scene.close())
   const { troupe } = scene.application()

@@ -346,13 +346,13 @@ test('two operators who recover at once through different nodes give each shard 
   scene = await Scene.begin({ nodes: 5, shards: 6 })
   await fill(scene.application().troupe, 1)
   await lose(N3, N4, N5)
-  const heirs = new Map<number, Set<string>>()
+  const successors = new Map<number, Set<string>>()
   const note: Hook = (step, node) => {
-    if (step.type === 'take-over') heirs.set(step.group, (heirs.get(step.group) ?? new Set<string>()).add(node))
+    if (step.type === 'take-over') successors.set(step.group, (successors.get(step.group) ?? new Set<string>()).add(node))
   }
   const runs = [N1, N2].map((node) => run(tool(note, [node]).recovery, [N3, N4, N5]))
   await scene.settled(Promise.allSettled(runs))
-  expect(new Set(Array.from(heirs.values(), ({ size }) => size))).toEqual(new Set([1]))
+  expect(new Set(Array.from(successors.values(), ({ size }) => size))).toEqual(new Set([1]))
   await Promise.all(runs)
   await fill(scene.application([N1]).troupe, 2)
   expect(await values(scene.application([N2]).troupe)).toEqual(KEYS.map(() => 2))

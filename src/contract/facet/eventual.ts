@@ -15,13 +15,13 @@ export type { EventualStep } from '../model/eventual/step.ts'
 
 /** Options of a tool's write to a map without a leader. */
 export interface WarrantOptions extends CallOptions {
-  /** The result of {@link EventualMaps.warrant}. The write rejects with `FENCED` once this warrant has ended. */
+  /** The result of {@link EventualMaps.warrant}. The write rejects with `FENCED` once this token has ended. */
   readonly warrant?: string | undefined
 }
 
-/** Options of the calls that begin and end a warrant. */
+/** Options of the calls that begin and end a fencing token. */
 export interface WarrantScope extends CallOptions {
-  /** Whether a minority of the nodes may be down, as long as no earlier warrant has to be ended. Default: false. */
+  /** Whether a minority of the nodes may be down, as long as no earlier token has to be ended. Default: false. */
   readonly allowsMinority?: boolean
 }
 
@@ -130,11 +130,11 @@ export interface EventualMaps {
   /** Lists the maps that have keys, in the order of their names. In large maps, keys that were just deleted count, too. */
   list(options: CallOptions): Promise<readonly MapSize[]>
   /**
-   * Returns a warrant for writes to these maps and to registers, and ends the warrants of this name that have lower steps
+   * Returns a fencing token for writes to these maps and to registers, and ends the tokens of this name that have lower steps
    * and were returned before the call. It resolves once this program sees all writes of all nodes; with undefined while
-   * the engine has no warrants. Omit this method and the next one if the engine cannot convert maps.
+   * the engine has no such tokens. Omit this method and the next one if the engine cannot convert maps.
    */
   warrant?(name: string, step: number, options: WarrantScope): Promise<string | undefined>
-  /** Ends a warrant whose writes have all been answered. Resolves once all nodes have the writes of this program. */
+  /** Ends a fencing token whose writes have all been answered. Resolves once all nodes have the writes of this program. */
   release?(warrant: string, options: WarrantScope): Promise<void>
 }

@@ -131,12 +131,12 @@ const LOCK_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl', 'lock
 const READ_WRITE_OPTIONS: ReadonlySet<string> = new Set([...LOCK_OPTIONS, 'shared'])
 const LEASE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl'])
 
-/** @param isTied see `AcquireOptions` */
+/** @param isEphemeral see `AcquireOptions.isTied` */
 export async function acquireLock(
   parts: LockParts,
   name: string,
   given: ReadWriteLockOptions,
-  isTied = false,
+  isEphemeral = false,
 ): Promise<Lock> {
   const options = checkedCall('troupe.lock', given, READ_WRITE_OPTIONS)
   const { shared = false, ...rest } = options
@@ -146,7 +146,7 @@ export async function acquireLock(
     await acquire(
       { locks: parts.driver.locks, codec: parts.codec, program: parts.program },
       name,
-      { permits, of: LOCK_SHARES, ...(isTied && { isTied }) },
+      { permits, of: LOCK_SHARES, ...(isEphemeral && { isTied: true }) },
       rest,
     ),
   )

@@ -1,5 +1,5 @@
 /**
- * Shows other programs that this one still lives, while it computes values for `remember`. Its claims name a tied lock,
+ * Shows other programs that this one still lives, while it computes values for `remember`. Its claims name an ephemeral lock,
  * which ends with its connection. All computations share the lock, so that none pays for it.
  */
 
@@ -20,7 +20,7 @@ interface ClaimantPorts extends TimePorts {
   readonly codec: ValueCodec
 }
 
-/** Only Troupe's own engine ties locks to connections. It may be one of several engines. */
+/** Only Troupe's own engine has ephemeral locks. It may be one of several engines. */
 export function claimantOf(ports: ClaimantPorts): Claimant | undefined {
   return ports.driver.name.split(' and ').includes('native') ? new Claimant(ports) : undefined
 }

@@ -118,7 +118,7 @@ class Conversion {
         await this.#bar(run)
         run = await this.#advance(run, {
           phase: 'moved',
-          keys: await this.#warranted(run, (turn) => this.#copy.run(turn)),
+          keys: await this.#fenced(run, (turn) => this.#copy.run(turn)),
         })
       }
       if (run.entry.phase === 'moved') return await this.#finish(run)
@@ -193,7 +193,7 @@ class Conversion {
     let wasEmpty: boolean
     try {
       // The check writes no key, but must see the last writes of all nodes.
-      await this.#warranted(run, async () => {})
+      await this.#fenced(run, async () => {})
       await this.#bar(run)
       await this.#copy.check()
       wasEmpty = await this.#copy.isTargetEmpty()
@@ -248,26 +248,26 @@ class Conversion {
   #mark(side: 'source' | 'target', state: MapMark['state'], run: Run): Promise<void> {
     const mark = (turn: Turn): Promise<void> => this.#copy[side].mark(state, turn, this.#copy.source)
     const deletesKeys = state === 'converted' && this.#subject[side === 'source' ? 'from' : 'to'].kind !== 'strong'
-    return deletesKeys ? this.#warranted(run, mark) : mark(this.#turnOf(run))
+    return deletesKeys ? this.#fenced(run, mark) : mark(this.#turnOf(run))
   }
 
   /** Does work on a map without a leader: after the last write of each earlier run, and until a later one takes over. */
-  async #warranted<Result>(run: Run, work: (turn: Turn) => Promise<Result>): Promise<Result> {
+  async #fenced<Result>(run: Run, work: (turn: Turn) => Promise<Result>): Promise<Result> {
     const { parts, call, from, to } = this.#subject
     const turn = this.#turnOf(run)
     if (from.kind === 'strong' && to.kind === 'strong') return work(turn)
     const { eventualMaps } = parts.driver
     // Any member may have the only copy of an eventually consistent write.
     const scope = { ...call, allowsMinority: from.kind !== 'eventual' && to.kind !== 'eventual' }
-    const warrant = await eventualMaps.warrant?.(shortName(from.name), turn.step, scope)
-    const release = async (): Promise<unknown> => warrant !== undefined && eventualMaps.release?.(warrant, scope)
-    // A later run has ended this warrant only if it began after the warrant was taken.
+    const token = await eventualMaps.warrant?.(shortName(from.name), turn.step, scope)
+    const release = async (): Promise<unknown> => token !== undefined && eventualMaps.release?.(token, scope)
+    // A later run has ended this fencing token only if it began after the fencing token was taken.
     await turn.confirm().catch(async (error: unknown) => {
       await release().catch(() => {})
       throw error
     })
-    // After a failure, writes may be under way. The warrant then stays, so that the next run ends it on all members.
-    const result = await work({ ...turn, warrant })
+    // After a failure, writes may be under way. The token then stays, so that the next run ends it on all members.
+    const result = await work({ ...turn, token })
     await release()
     return result
   }

@@ -33,7 +33,7 @@ export interface Turn {
   /** Numbers the marks of strong maps, and the writes to them. */
   readonly step: number
   /** Fences the writes to maps without a leader. Undefined until all nodes run version 0.4.0. */
-  readonly warrant?: string | undefined
+  readonly token?: string | undefined
   /** Rejects with `FENCED` if another run has taken over. */
   readonly confirm: () => Promise<void>
   /** Changes keys of other strong maps, in a transaction that depends on the turn. */
@@ -111,12 +111,12 @@ function leaderlessSide(ports: SidePorts, identity: MapIdentity): Side {
       return found && stored(found)
     },
     lifetime: (key) => parts.driver.eventualMaps.read(identity.name, key, { ...call, isNewest: true, isDated: true }),
-    write: (entry, ifRevision, { warrant }) => write(ports, identity.name, entry, { ...call, warrant, ifRevision }),
-    mark: async (state, { warrant, confirm }, source) => {
+    write: (entry, ifRevision, { token }) => write(ports, identity.name, entry, { ...call, warrant: token, ifRevision }),
+    mark: async (state, { token, confirm }, source) => {
       if (state !== 'converted') return
       for await (const batch of batchesOf(source.scan(), BATCH_KEYS)) {
-        if (warrant === undefined) await confirm()
-        await allEnded(batch.map(async ({ key }) => write(ports, identity.name, { key }, { ...call, warrant })))
+        if (token === undefined) await confirm()
+        await allEnded(batch.map(async ({ key }) => write(ports, identity.name, { key }, { ...call, warrant: token })))
       }
     },
   }

@@ -77,7 +77,7 @@ interface Loading {
   /** Whether an interrupted restoration may have got this far; false after the first key that was new. */
   readonly mayExist: boolean
   readonly turn: RestoreTurn
-  /** Awaited before each key without a leader is written. Resolves with the warrant of the write. */
+  /** Awaited before each key without a leader is written. Resolves with the fencing token of the write. */
   readonly claim: () => Promise<string | undefined>
 }
 
@@ -98,9 +98,9 @@ export async function loadEntries(
     const kind = reader.u8()
     const [map, key] = [reader.text(), reader.text()]
     const isRanged = kind === KIND.ranged || kind === KIND.expiring
-    const warranted = { ...options, warrant: isRanged ? undefined : await claim() }
+    const fenced = { ...options, warrant: isRanged ? undefined : await claim() }
     if (kind === KIND.register) {
-      await registers.set(map, key, reader.blob(), { ...warranted, ifRevision: 0n }).catch(ignoreConflict)
+      await registers.set(map, key, reader.blob(), { ...fenced, ifRevision: 0n }).catch(ignoreConflict)
     } else if (isRanged) {
       const value = reader.blob()
       const end = kind === KIND.expiring ? reader.u53() / 1000 : Number.POSITIVE_INFINITY
@@ -109,7 +109,7 @@ export async function loadEntries(
         if (ttl > 0) await turn.write({ type: 'set', map, key, value, ttl })
       })
     } else if (kind === KIND.eventual) {
-      isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, warranted)
+      isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, fenced)
     } else throw malformed(`an entry has the unknown kind ${kind}`)
   }
   for (let at = 0; at < ranged.length; at += AT_ONCE)

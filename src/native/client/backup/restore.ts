@@ -11,8 +11,8 @@ import { loadEntries, type RestoredMaps } from './entries.ts'
 import type { BackupHeader } from './format.ts'
 import { overtaken, RestoreTurn } from './turn.ts'
 
-/** The name of the warrant under which restorations write registers and eventually consistent keys. */
-const WARRANTED = 'troupe/restore'
+/** The name of the fencing token under which restorations write registers and eventually consistent keys. */
+const TOKEN_NAME = 'troupe/restore'
 
 /** Registers need only a majority. The first load of an eventually consistent key waits for all members by itself. */
 const MAJORITY = { allowsMinority: true } as const
@@ -102,31 +102,31 @@ export class Restoration {
     const turn = await RestoreTurn.next(this.#router, options)
     const checked = await turn.take({ type: 'check', backup: 1 })
     const hasKeysLeft = checked.some(isClaimed)
-    if (hasKeysLeft) await this.#release(await this.#warrant(turn, options), options)
+    if (hasKeysLeft) await this.#release(await this.#takeToken(turn, options), options)
     // Delete the range-sharded maps while the shards are closed, so that an interrupted call can be repeated.
     if (checked.every(isClosed)) await turn.clearRanges()
     const all = await turn.inAll({ type: 'cancel', backup: 0 })
     return { isCancelled: all.some(({ status }) => status === 'ok'), hasKeysLeft }
   }
 
-  /** Makes the cluster refuse all other backups from now on. The first shard remembers that. Resolves with a warrant. */
+  /** Makes the cluster refuse all other backups from now on. The first shard remembers that. Resolves with a token. */
   async #claim(turn: RestoreTurn, backup: number, options: CallOptions): Promise<string | undefined> {
     expectOwn(await turn.step(0, { type: 'claim', backup }))
-    return this.#warrant(turn, options)
+    return this.#takeToken(turn, options)
   }
 
   /** Ends the writes of earlier runs to maps without a leader. */
-  async #warrant(turn: RestoreTurn, options: CallOptions): Promise<string | undefined> {
-    const warrant = await this.#maps.eventualMaps.warrant(WARRANTED, turn.number, { ...options, ...MAJORITY })
+  async #takeToken(turn: RestoreTurn, options: CallOptions): Promise<string | undefined> {
+    const token = await this.#maps.eventualMaps.warrant(TOKEN_NAME, turn.number, { ...options, ...MAJORITY })
     await turn.confirm().catch(async (error: unknown) => {
-      await this.#release(warrant, options).catch(() => {})
+      await this.#release(token, options).catch(() => {})
       throw error
     })
-    return warrant
+    return token
   }
 
   async #release(warrant: string | undefined, options: CallOptions): Promise<void> {
-    if (warrant !== undefined) await this.#maps.eventualMaps.release(warrant, { ...options, ...MAJORITY })
+    if (token !== undefined) await this.#maps.eventualMaps.release(token, { ...options, ...MAJORITY })
   }
 
   async #checkCluster({ shards, level }: BackupHeader, options: CallOptions): Promise<void> {

@@ -132,7 +132,7 @@ export class NativeLeases implements LeaseFacet {
       lease.lost.throwIfAborted()
       // Only a holder gets this help: a blocked program that waits should lose its place to one that can work.
       if (pauseLimit !== undefined) lease.delegate(pauseLimit)
-      if (options.isTied === true) lease.tie()
+      if (options.isTied === true) lease.makeEphemeral()
       return new NativeHold(this, name, token, lease)
     } catch (error) {
       // The end of the lease also removes its place in the queue of the lock.

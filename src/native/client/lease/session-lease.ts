@@ -4,7 +4,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { encodeGrant, encodeLease, encodeTie, LEASE_COMMAND } from '../../format/command/lease.ts'
+import { encodeGrant, encodeLease, encodeEphemeral, LEASE_COMMAND } from '../../format/command/lease.ts'
 import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { commandVerb, type Done, type Encode } from '../route/body.ts'
@@ -44,8 +44,8 @@ export class SessionLease implements Subscriber {
   #renewals: Renewals | undefined
   #timer: Timer | undefined
   #isEnded = false
-  #isTied = false
-  /** Shows the leader that the holder of a tied lease is connected. */
+  #isEphemeral = false
+  /** Shows the leader that the holder of an ephemeral lease is connected. */
   #presence: ShardStream | undefined
   /** Whether the cluster has confirmed that the lease is over. */
   #isGone = false
@@ -110,14 +110,14 @@ export class SessionLease implements Subscriber {
   }
 
   /** Lets the lease end when this program's connection closes. Each keep-alive tries again until the cluster can do that. */
-  tie(): void {
-    this.#isTied = true
+  makeEphemeral(): void {
+    this.#isEphemeral = true
     if (!this.#isEnded && this.#router.sessions.level >= LEVEL_0_4) this.#presence ??= this.#showPresence()
   }
 
   #showPresence(): ShardStream {
     const stream = new ShardStream({ operation: OPERATION.presence, shard: this.shard }, this.#router, {
-      encode: (writer) => encodeTie(writer, this.id, !this.#router.isDirect),
+      encode: (writer) => encodeEphemeral(writer, this.id, !this.#router.isDirect),
       // The leader may have ended the lease while the stream was closed.
       event: () => this.#keep(),
       lost: () => {},
@@ -235,7 +235,7 @@ export class SessionLease implements Subscriber {
     let timeout = 0
     for (const lease of leases) {
       lease.#sentAt = now
-      if (lease.#isTied) lease.tie()
+      if (lease.#isEphemeral) lease.makeEphemeral()
       timeout = Math.max(timeout, lease.beat === undefined ? lease.#validUntil - now : lease.ttl)
     }
     const encode: Encode = (writer) => {

@@ -43,7 +43,7 @@ import { type Asked, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
 import { EventualWatch } from './eventual-watch.ts'
-import { releaseWarrant, takeWarrant, warranted } from './warrants.ts'
+import { releaseFencingToken, takeFencingToken, fenced } from './fencing-tokens.ts'
 
 type Place = Pick<Asked, 'map' | 'key'>
 
@@ -150,7 +150,7 @@ export class NativeEventualMaps implements EventualMaps {
   #write(verb: Verb<WrittenAnswer>, write: Write, options: EventualOptions): Promise<EventualWritten> {
     const times = this.#times
     const request = new WriteRequest(write, options, times)
-    const operation = new Operation(warranted(verb, options), { map: write.map, key: write.key, request })
+    const operation = new Operation(fenced(verb, options), { map: write.map, key: write.key, request })
     // `router.submit` with `then` would cost a second promise for each write.
     return new Promise((resolve, reject) => {
       const answered = ({ change, hasFound }: WrittenAnswer): void =>
@@ -204,7 +204,7 @@ export class NativeEventualMaps implements EventualMaps {
     try {
       const request = { type: 'load', map, entry, mayExist } as const
       const plain = mayExist ? LOAD : LOAD_ONCE
-      const verb = warranted(isTimed(request) ? timed(plain) : plain, options)
+      const verb = fenced(isTimed(request) ? timed(plain) : plain, options)
       return (await this.#submit(verb, { map, key: entry.key }, request, options)).hasFound
     } catch (error) {
       if (mayExist || !isTroupeError(error, 'OUTCOME_UNKNOWN')) throw error
@@ -237,11 +237,11 @@ export class NativeEventualMaps implements EventualMaps {
 
   async warrant(name: string, step: number, options: WarrantScope): Promise<string | undefined> {
     await this.#router.whenReady(options)
-    return this.#router.sessions.level < LEVEL_0_4 ? undefined : takeWarrant(this, name, step, options)
+    return this.#router.sessions.level < LEVEL_0_4 ? undefined : takeFencingToken(this, name, step, options)
   }
 
-  release(warrant: string, options: WarrantScope): Promise<void> {
-    return releaseWarrant(this, warrant, options)
+  release(token: string, options: WarrantScope): Promise<void> {
+    return releaseFencingToken(this, token, options)
   }
 
   #submit<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Promise<Answer> {

@@ -34,7 +34,7 @@ import { Operation, type Verb } from '../route/operation.ts'
 import { revisionNumber } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import { KnownRounds, RegisterWrite, type WriteCall, waitWithin } from './register-write.ts'
-import { warranted } from './warrants.ts'
+import { fenced } from './fencing-tokens.ts'
 
 const GET: Verb<RegisterAnswer> = {
   ...anyNodeVerb(OPERATION.register, (bytes) => readRegisterAnswer(new ByteReader(bytes))),
@@ -149,7 +149,7 @@ export class NativeRegisters implements Registers {
     this.#isUsed = true
     const { map, key, change } = call
     const request = new RegisterWrite(call, options.timeout ?? DEFAULT_TIMEOUT_MS, this.#rounds)
-    const operation = new Operation(warranted(WRITES[change.type], options), { map, key, request })
+    const operation = new Operation(fenced(WRITES[change.type], options), { map, key, request })
     const answer = await new Promise<RegisterAnswer>((resolve, reject) => {
       operation.resolve = resolve
       operation.reject = (error) => {

@@ -30,7 +30,7 @@ import { keyIn } from './keys.ts'
 
 export type ItemOf<Type extends MovedItem['type']> = Extract<MovedItem, { readonly type: Type }>
 
-/** How a message is tied to flows, and where its payload is. */
+/** How a message belongs to flows, and where its payload is. */
 export interface Links {
   readonly headers: Headers
   /** The name by which its children know the flow; `''` for other messages. */

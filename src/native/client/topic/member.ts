@@ -209,7 +209,7 @@ export class NativeGroupMember implements FeedSource<RecordBatch>, BatchHandler 
     const shard = router.shardOf(GROUP_MAP, key)
     const lease = await SessionLease.grant(router, shard, MEMBER_TTL_MS, { timeout: MEMBER_TTL_MS })
     this.#lease = lease
-    lease.tie()
+    lease.makeEphemeral()
     const ending = new JoinedSignal([this.#over.signal, lease.lost])
     const { signal } = ending
     let changes: AsyncIterator<Change> | undefined

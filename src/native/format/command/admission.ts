@@ -29,7 +29,7 @@ const ENGINES: ReadonlySet<number> = new Set([
   QUEUE_COMMAND.childLost,
   LEASE_COMMAND.leaseExpire,
   LEASE_COMMAND.leaseRemaining,
-  LEASE_COMMAND.tie,
+  LEASE_COMMAND.ephemeral,
   BINDING_COMMAND.followUpsDone,
   SCHEDULE_COMMAND.schedulePlan,
   INTENT_COMMAND.finish,

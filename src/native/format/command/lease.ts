@@ -26,7 +26,7 @@ import type { Part } from './transaction.ts'
  * - `leaseRemaining` `[(lease u53, leftMs u53)*]`, only from the leader, for leases that it has not heard from lately.
  *   A new leader gives each of them only `leftMs`, and not its full time. When such a lease is heard again, `leftMs` is
  *   its full time again. With a `leftMs` of 0 the lease ends, unless it holds a lock or has keys.
- * - `tie` `[lease u53, isNear u8]`, only from the leader and from level 5 on, says whether the holder of a tied lease runs
+ * - `ephemeral` `[lease u53, isNear u8]`, only from the leader and from level 5 on, says whether the holder of an ephemeral lease runs
  *   beside the leader. `absent` without such a lease.
  *
  * `revoke`, `letGo`, `fence` and `attach` may be parts of a transaction.
@@ -44,7 +44,7 @@ export const LEASE_COMMAND = {
   fence: 133,
   attach: 134,
   leaseRemaining: 135,
-  tie: 150,
+  ephemeral: 150,
 } as const
 
 /**
@@ -278,7 +278,7 @@ function decodeClaims(reader: ByteReader): readonly LockClaim[] {
   return claims
 }
 
-export function encodeTie(writer: ByteWriter, lease: number, isNear: boolean): void {
+export function encodeEphemeral(writer: ByteWriter, lease: number, isNear: boolean): void {
   encodeLease(writer, lease)
   writer.u8(Number(isNear))
 }

@@ -7,7 +7,7 @@ import { type ConsumeRequest, readConsumeRequest, writeConsumeRequest } from './
 export interface HandoverNote {
   /** The term in which the sender has led. Only the leader of the next term may rely on the handover note. */
   readonly term: number
-  /** The tied leases whose connections have just closed. */
+  /** The ephemeral leases whose connections have just closed. */
   readonly absent: readonly number[]
   /** The consumers that may still work on messages. Their claims are the messages that they keep if they return late. */
   readonly holders: readonly ConsumeRequest[]

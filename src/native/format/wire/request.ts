@@ -166,8 +166,8 @@ export const OPERATION = {
   eventualTimed: 30,
   /** Begins a stream of the changes of an eventually consistent map; see `native/format/wire/eventual.ts`. */
   eventualWatch: 31,
-  /** A write of a map without a leader that needs a valid warrant; see `native/format/wire/warrant.ts`. From level 5 on. */
-  warranted: 32,
+  /** A write of a map without a leader that needs a valid token; see `native/format/wire/fencing-token.ts`. From level 5 on. */
+  fenced: 32,
   /** Like `command`, but a node takes it even without memory or disk space, because it ends work. From level 6 on. */
   relief: 33,
   /**
@@ -180,7 +180,7 @@ export const OPERATION = {
   /** Like `query`, but the answer may begin with its moment; see `native/format/wire/moment.ts`. From level 6 on. */
   markedQuery: 38,
   /**
-   * Opens a stream that shows that the holder of a tied lease is connected: the lease (u53), and whether the holder runs
+   * Opens a stream that shows that the holder of an ephemeral lease is connected: the lease (u53), and whether the holder runs
    * beside the asked node (u8). It has one empty event.
    */
   presence: 40,

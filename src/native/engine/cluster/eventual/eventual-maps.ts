@@ -21,7 +21,7 @@ import {
   writeWritten,
 } from '../../../format/wire/eventual.ts'
 import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
-import { WARRANTS } from '../../../format/wire/warrant.ts'
+import { FENCING_TOKENS } from '../../../format/wire/fencing-token.ts'
 import { Exchange, type ExchangePorts } from '../../protocol/eventual/exchange.ts'
 import { ExpiryTimer } from '../../protocol/eventual/expiry-timer.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
@@ -31,7 +31,7 @@ import { EventualReplica, type Time } from '../../protocol/eventual/replica.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { NodeMeters } from '../group/execution.ts'
-import { NO_WARRANT, refusal, refusalOf } from '../stream/refusal.ts'
+import { STALE_TOKEN, refusal, refusalOf } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import { type JournalLog, LogJournal } from './log-journal.ts'
 import { WatchStreams } from './watch-streams.ts'
@@ -94,7 +94,7 @@ export interface EventualPorts extends TimePorts, Pick<ExchangePorts, 'roomFor' 
 interface Pending {
   readonly source: ReplyTarget
   readonly id: number
-  /** Tells whether the warrant of a tool's write has ended. */
+  /** Tells whether the fencing token of a tool's write has ended. */
   readonly isFenced?: (() => boolean) | undefined
 }
 
@@ -185,8 +185,8 @@ export class EventualMaps {
     return this.#replica.seen.size === 0
   }
 
-  hasWarrant(warrant: string): boolean {
-    return readItems(this.#replica, WARRANTS, warrant, false).length > 0
+  hasFencingToken(token: string): boolean {
+    return readItems(this.#replica, FENCING_TOKENS, token, false).length > 0
   }
 
   /** Whether this node has joined later or lost its log, and has not got the data of the other members yet. */
@@ -215,9 +215,9 @@ export class EventualMaps {
   }
 
   /** Like `isConfirmedBy`, but this node need not have their changes if it stands aside. */
-  isKeptBy(heirs: readonly NodeId[], since: Millis): boolean {
+  isKeptBy(successors: readonly NodeId[], since: Millis): boolean {
     const hasAll = (node: NodeId): boolean => this.#exchange.seenBy(node, since)?.includes(this.#replica.seen) === true
-    return this.isConfirmedBy(heirs, since) || (this.#ports.standsAside?.() === true && heirs.every(hasAll))
+    return this.isConfirmedBy(successors, since) || (this.#ports.standsAside?.() === true && successors.every(hasAll))
   }
 
   /** Whether this node has every change that another one had at a time. */
@@ -227,8 +227,8 @@ export class EventualMaps {
   }
 
   /** Sends these nodes every change that this one had at a time. Returns whether they have them. */
-  handOver(heirs: readonly NodeId[], since: Millis): boolean {
-    if (this.isEmpty || this.isKeptBy(heirs, since)) return true
+  handOver(successors: readonly NodeId[], since: Millis): boolean {
+    if (this.isEmpty || this.isKeptBy(successors, since)) return true
     this.#compareSince(since, this.#ports.clock.now())
     return false
   }
@@ -356,7 +356,7 @@ export class EventualMaps {
 
   #answer({ source, id, isFenced }: Pending, request: EventualRequest, time: Time): void {
     if (isFenced?.() === true) {
-      source.reply(id, REPLY.refused, NO_WARRANT)
+      source.reply(id, REPLY.refused, STALE_TOKEN)
       return
     }
     try {
@@ -532,13 +532,13 @@ export class EventualMaps {
   }
 }
 
-/** A warrant is no data. A cancellation needs one, and must work in a full cluster. */
+/** A fencing token is no data. A cancellation needs one, and must work in a full cluster. */
 function needsRoom(request: EventualRequest): boolean {
-  return request.type === 'write' && request.write.steps.some(isAddition) && request.write.map !== WARRANTS
+  return request.type === 'write' && request.write.steps.some(isAddition) && request.write.map !== FENCING_TOKENS
 }
 
 function isListed({ name }: { readonly name: string }): boolean {
-  return name !== WARRANTS
+  return name !== FENCING_TOKENS
 }
 
 function neededForBackup(missing: readonly string[], without: readonly string[]): Uint8Array {

@@ -21,7 +21,7 @@ import { LeaseKeeper } from './leases.ts'
 import { OutboxRelay, type ShardSender } from './outbox-relay.ts'
 import { Planner } from './planner.ts'
 import { Subscriptions } from './subscriptions.ts'
-import { Ties } from './ties.ts'
+import { EphemeralLeases } from './ephemeral-leases.ts'
 
 export interface LeaderTaskPorts extends LeaderPorts {
   readonly machine: Machine
@@ -42,7 +42,7 @@ export class LeaderTasks {
   readonly leases: LeaseKeeper
   readonly #followUps: FollowUpRunner
   readonly #candidates: Candidates
-  readonly #ties: Ties
+  readonly #ephemeralLeases: EphemeralLeases
   readonly #subscriptions: Subscriptions
   readonly #planner: Planner
   readonly #outboxRelay: OutboxRelay
@@ -67,7 +67,7 @@ export class LeaderTasks {
     this.leases = new LeaseKeeper({ leases: () => machine.view.leases, ...ports })
     this.#followUps = new FollowUpRunner({ leases: () => machine.view.leases, ...ports })
     this.#candidates = new Candidates({ leases: () => machine.view.leases, ...ports })
-    this.#ties = new Ties({ leases: () => machine.view.leases, inherited, ...ports })
+    this.#ephemeralLeases = new EphemeralLeases({ leases: () => machine.view.leases, inherited, ...ports })
     this.#subscriptions = new Subscriptions({
       topics: () => machine.view.topics,
       barOf: (topic) => machine.view.migration.barOf('topic', topic),
@@ -96,7 +96,7 @@ export class LeaderTasks {
         this.#subscriptions.open(source, id, readSubscribeRequest(reader))
         break
       case OPERATION.presence:
-        this.#ties.open(source, id, reader.u53(), reader.u8() === 1 && !source.isPeer)
+        this.#ephemeralLeases.open(source, id, reader.u53(), reader.u8() === 1 && !source.isPeer)
         break
       case OPERATION.orphans:
         while (reader.remaining > 0) this.intents.preparing({ isClosed: true }, reader.u53())
@@ -119,7 +119,7 @@ export class LeaderTasks {
     this.leases.advance()
     this.#followUps.advance()
     this.#candidates.advance()
-    this.#ties.advance()
+    this.#ephemeralLeases.advance()
     this.#subscriptions.advance()
     this.#planner.advance()
     this.#outboxRelay.advance()
@@ -153,7 +153,7 @@ export class LeaderTasks {
   /** Ends the work of a leader for the rest of its term, and tells the other replicas who still has messages. */
   resign(): void {
     const note = this.#ports.level() >= LEVEL_0_4 ? this.deliveries.handoverNote() : undefined
-    const { absent } = this.#ties
+    const { absent } = this.#ephemeralLeases
     this.stepDown()
     if (note !== undefined)
       for (const peer of this.#ports.peers())
@@ -165,7 +165,7 @@ export class LeaderTasks {
     this.leases.stepDown()
     this.#followUps.stepDown()
     this.#candidates.stepDown()
-    this.#ties.stepDown()
+    this.#ephemeralLeases.stepDown()
     this.#subscriptions.stepDown()
     this.#planner.stepDown()
     this.#outboxRelay.stepDown()

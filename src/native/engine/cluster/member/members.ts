@@ -24,7 +24,7 @@ import { changeMoves, planOf, refusePaused } from './moves.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
 import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
 import { isRangeReport, type MemberRequest, type StopRequest } from './request.ts'
-import { type Attendance, entryOf, type RoleSettings, withoutGone, withRoles } from './roles.ts'
+import { type MemberHealth, entryOf, type RoleSettings, withoutGone, withRoles } from './roles.ts'
 
 export interface MembersPorts
   extends RoleSettings,
@@ -229,9 +229,9 @@ export class Members {
     const room = { present: [...present, ...(adding as NodeId[])], copies: state.list.copies, fewerCopies: false }
     const isAlive = (node: NodeId): boolean => adding.includes(node) || this.#ports.isAlive(node)
     if (removing.length > 0) checkDeparture(removing, { ...room, isAlive })
-    const attendance = { ...this.#attendance, isAble: isAlive }
-    const cast = (list: MemberList): MemberList => withRoles({ ...state, list }, attendance) ?? list
-    const roles = { cast, entryOf: (list: MemberList) => entryOf(list, attendance) }
+    const health = { ...this.#health, isAble: isAlive }
+    const cast = (list: MemberList): MemberList => withRoles({ ...state, list }, health) ?? list
+    const roles = { cast, entryOf: (list: MemberList) => entryOf(list, health) }
     return { isDone: true, replicas: 0, plan: planOf(meta, state, request, roles) }
   }
 
@@ -243,16 +243,16 @@ export class Members {
     const states = { isAlive, leaderOf, standingOf, list: this.#ports.groups.memberList }
     const moved = withLeaders(shardMap, change, states)
     if ('node' in change) checkStandings(shardMap, change, this.#ports.groups.voters.filter(isAlive), standingOf)
-    const heir = meta.core.configuration.incoming.find((voter) => voter === change.to && voter !== node)
-    // The leader of the meta group is the hub, so the heir of a hub first takes that group.
-    if (node !== undefined && leaderPlacement.hub === node && heir !== undefined && readiness.isReady(heir)) {
-      meta.submit({ type: 'transfer', to: heir })
+    const successor = meta.core.configuration.incoming.find((voter) => voter === change.to && voter !== node)
+    // The leader of the meta group is the hub, so the successor of a hub first takes that group.
+    if (node !== undefined && leaderPlacement.hub === node && successor !== undefined && readiness.isReady(successor)) {
+      meta.submit({ type: 'transfer', to: successor })
       return { isDone: false, replicas: shardMap.groups.length }
     }
     const isChoice = 'shard' in change && this.#ports.groups.level >= LEVEL_0_4
     const next = isChoice ? withChoice(shardMap, moved, change.shard) : moved
     if (next !== undefined) proposeShardMap(meta, next)
-    const isNextHub = heir === self && shardMap.groups.some(({ leader }) => leader === self)
+    const isNextHub = successor === self && shardMap.groups.some(({ leader }) => leader === self)
     const left = shardMap.groups.filter(({ group }) => {
       const isAwaited = isNextHub && leaderPlacement.preferred(group) === leaderPlacement.hub
       if (!('shard' in change)) return isAwaited ? leaderOf(group) !== self : leaderOf(group) === node
@@ -290,7 +290,7 @@ export class Members {
           : undefined
     const next =
       withMembers(state.list, (member) => ({ stoppedIn: stopOf(member.node) ?? member.stoppedIn })) ??
-      withRoles(state, { ...this.#attendance, need })
+      withRoles(state, { ...this.#health, need })
     if (next !== undefined && this.#ports.groups.level >= LEVEL_0_4) proposeMembers(meta, next)
     return { isDone: next === undefined, replicas: 0 }
   }
@@ -316,7 +316,7 @@ export class Members {
       request.type === 'remove' ? withRemovals(list, [node, ...others]) : withDeparture(list, node, 'replaced')
     const state = this.#stateOf(meta, shardMap)
     const leaving = [node, ...others].filter((name) => staying(list).includes(name as NodeId))
-    if (member !== undefined && isLeaving(member)) checkHeirs(state, node)
+    if (member !== undefined && isLeaving(member)) checkSuccessors(state, node)
     if (leaving.length > 0) this.#checkDeparture(request, leaving, { ...state, list: next ?? list })
     if (next !== undefined) proposeMembers(meta, next)
     if (member === undefined)
@@ -332,7 +332,7 @@ export class Members {
     checkDeparture(leaving, { present: staying(list), copies: list.copies, fewerCopies, isAlive })
     // Let a replaced node wait even if only a missing member could take over its data, because that member may be
     // replaced next.
-    if (!isReplaced) for (const name of leaving) checkHeirs({ ...state, isAway: (node) => !isAlive(node) }, name)
+    if (!isReplaced) for (const name of leaving) checkSuccessors({ ...state, isAway: (node) => !isAlive(node) }, name)
     refusePaused(groups.pace.rules)
   }
 
@@ -351,15 +351,15 @@ export class Members {
     const hasLeavers = list.members.some(isLeaving)
     const isPlanned = this.#planned?.list === list && this.#planned.shardMap === shardMap
     const state = this.#stateOf(meta, shardMap)
-    const attendance = this.#attendance
+    const health = this.#health
     const hasRoles = groups.level >= LEVEL_0_4
-    const recast = hasRoles ? (withRoles(state, attendance) ?? withoutGone(state, attendance)) : undefined
+    const recast = hasRoles ? (withRoles(state, health) ?? withoutGone(state, health)) : undefined
     if (recast !== undefined) {
       proposeMembers(meta, recast)
       return true
     }
     if (isPlanned && !hasLeavers && this.#candidates.size === 0) return false
-    const entry = entryOf(list, hasRoles ? attendance : {})
+    const entry = entryOf(list, hasRoles ? health : {})
     // An earlier version would store the list without its zones.
     const candidates = Array.from(this.#candidates.values(), (candidate) =>
       groups.level >= LEVEL_0_3 ? { ...candidate, ...entry } : { ...candidate, ...entry, zone: undefined },
@@ -374,7 +374,7 @@ export class Members {
     return isChanging || hasLeavers || (entry.state !== 'voter' && candidates.length > 0)
   }
 
-  get #attendance(): Attendance {
+  get #health(): MemberHealth {
     const { self, choosesRoles, takeOverAfterMs, introductions, readiness, clock, isAlive, groups } = this.#ports
     return {
       choosesRoles,
@@ -507,20 +507,20 @@ function checkDeparture(names: readonly string[], { present, copies, fewerCopies
  *
  * @param state the plan as if the node was leaving
  */
-function checkHeirs(state: ClusterState, name: string): void {
+function checkSuccessors(state: ClusterState, name: string): void {
   const node = name as NodeId
   const { groups } = nextShardMap(state) ?? state.shardMap
-  const heirs = groups
+  const successors = groups
     .filter(({ group }) => state.holders(group).includes(node))
     .flatMap(({ group, replicas }) =>
       replicas.filter((other) => state.isAway(other) && !state.holders(group).includes(other)),
     )
-  const [heir] = heirs.toSorted()
-  if (heir === undefined) return
+  const [successor] = successors.toSorted()
+  if (successor === undefined) return
   throw new TroupeError(
     'CONFLICT',
-    `${node} cannot leave before ${heir} has taken over some of its data, and ${heir} cannot be reached: ` +
-      `start ${heir}, or run \`troupe replace ${heir}\` if it is lost`,
+    `${node} cannot leave before ${successor} has taken over some of its data, and ${successor} cannot be reached: ` +
+      `start ${successor}, or run \`troupe replace ${successor}\` if it is lost`,
   )
 }
 
@@ -540,14 +540,14 @@ function checkStandings(
 ): void {
   // A shard map with fewer groups than voters cannot show that a node is relieved.
   const rivals = voters.filter((voter) => voter !== node || shardMap.groups.length < voters.length)
-  const heirs = voters.filter((voter) => voter !== node && (to === undefined || voter === to))
+  const successors = voters.filter((voter) => voter !== node && (to === undefined || voter === to))
   const least = Math.min(...rivals.map(standingOf))
-  const [heir] = heirs
-  if (heir === undefined || heirs.some((voter) => standingOf(voter) === least)) return
-  const reason = standingOf(heir) === STANDING.outsideZone ? 'is outside the `leaderZone`' : 'is slow, or was lately'
+  const [successor] = successors
+  if (successor === undefined || successors.some((voter) => standingOf(voter) === least)) return
+  const reason = standingOf(successor) === STANDING.outsideZone ? 'is outside the `leaderZone`' : 'is slow, or was lately'
   throw new TroupeError(
     'CONFLICT',
-    `${heir} ${reason}, so it would hand the shards on: choose another node, or move single shards with \`--shard\``,
+    `${successor} ${reason}, so it would hand the shards on: choose another node, or move single shards with \`--shard\``,
   )
 }
 

@@ -21,7 +21,7 @@ export interface RoleSettings {
 }
 
 /** The members, as the leader of the meta group sees them. */
-export interface Attendance extends RoleSettings {
+export interface MemberHealth extends RoleSettings {
   /** Whether a member answers, and has room on its disk. */
   readonly isAble: (node: NodeId) => boolean
   /** Whether the members beside the voters can be stand-bys, which needs automatic roles and level 6. Default: false. */
@@ -47,26 +47,26 @@ export const TAKE_OVER_MS: Millis = 30_000
 const SHRINK_MS: Millis = 300_000
 
 /** Whether a member can take data and votes now. */
-export function isFit(member: ListedMember, isAble: Attendance['isAble']): boolean {
+export function isFit(member: ListedMember, isAble: MemberHealth['isAble']): boolean {
   return member.stoppedIn === undefined && !isLeaving(member) && isAble(member.node as NodeId)
 }
 
 export type Entry = Pick<ListedMember, 'state' | 'joinedIn'>
 
 /** Returns the state with which a node joins. As the newest member, it begins to copy the data at once. */
-export function entryOf({ version }: MemberList, { choosesRoles, hasStandbys }: Partial<Attendance>): Entry {
+export function entryOf({ version }: MemberList, { choosesRoles, hasStandbys }: Partial<MemberHealth>): Entry {
   return hasStandbys ? { state: 'standby', joinedIn: version + 1 } : { state: choosesRoles ? 'spare' : 'voter' }
 }
 
 /** Returns the list with the roles that the members should have now; undefined if they have them. */
-export function withRoles(state: ClusterState, attendance: Attendance): MemberList | undefined {
-  const { isAble, need, hasStandbys } = attendance
-  const members = state.list.members.filter((member) => !isLeaving(member) && !isLost(member, attendance))
-  const { voters, wished } = chooseVoters(members, state, attendance)
+export function withRoles(state: ClusterState, health: MemberHealth): MemberList | undefined {
+  const { isAble, need, hasStandbys } = health
+  const members = state.list.members.filter((member) => !isLeaving(member) && !isLost(member, health))
+  const { voters, wished } = chooseVoters(members, state, health)
   if (!voters.some(({ node }) => isAble(node as NodeId))) return
   const others = hasStandbys ? members.filter((member) => !voters.includes(member)) : []
   const standbys = [
-    ...chooseStandbys(others, voters, { ...attendance, count: state.list.copies }),
+    ...chooseStandbys(others, voters, { ...health, count: state.list.copies }),
     ...others.filter((member) => wished.includes(member)),
   ]
   const takesVotes = need === 'votes' && voters.some((member) => isFit(member, isAble))
@@ -85,22 +85,22 @@ export function withRoles(state: ClusterState, attendance: Attendance): MemberLi
 function chooseVoters(
   members: readonly ListedMember[],
   state: ClusterState,
-  attendance: Attendance,
+  health: MemberHealth,
 ): Record<'voters' | 'wished', readonly ListedMember[]> {
   const { list, isAway } = state
-  const { isAble, choosesRoles, silentMs, need } = attendance
+  const { isAble, choosesRoles, silentMs, need } = health
   const fit = members.filter((member) => isFit(member, isAble))
   const missing = members
     .filter((member) => hasSeat(member) && !fit.includes(member))
     .sort((one, other) => silentMs(one.node as NodeId) - silentMs(other.node as NodeId))
-  const heirs = inLine(fit.filter((member) => !hasSeat(member) && (choosesRoles || !isAway(member.node as NodeId))))
+  const successors = inLine(fit.filter((member) => !hasSeat(member) && (choosesRoles || !isAway(member.node as NodeId))))
   // A stand-by with a copy takes a vote at once, because no data moves.
-  const ready = heirs.filter((member) => keepsCopy(member, attendance))
-  const late = need === undefined ? overdue(missing, state, attendance) : missing
+  const ready = successors.filter((member) => keepsCopy(member, health))
+  const late = need === undefined ? overdue(missing, state, health) : missing
   const replaced = missing.filter((member, at) => late.includes(member) || at >= missing.length - ready.length)
   // Only a voter can lead, so the home of a tenant gets its vote back.
   const homes: readonly string[] = [...homesOf(state.shardMap.ranges).values()]
-  const isHome = (member: ListedMember): boolean => homes.includes(member.node) && keepsCopy(member, attendance)
+  const isHome = (member: ListedMember): boolean => homes.includes(member.node) && keepsCopy(member, health)
   const holding = [
     ...fit.filter(isHome),
     ...fit.filter(hasSeat),
@@ -109,14 +109,14 @@ function chooseVoters(
   ]
   const byZones = (some: readonly ListedMember[]): readonly string[] =>
     spread([...new Set(some.map(({ node }) => node))], zonesOf(list))
-  const wanted = byZones([...holding, ...heirs])
+  const wanted = byZones([...holding, ...successors])
   const first = (order: readonly string[]): readonly ListedMember[] => {
     // Without enough others, a missing member keeps its place. It may return with its data.
     const chosen = [...new Set([...order, ...replaced.map(({ node }) => node)])]
     chosen.splice(choosesRoles ? list.copies : Math.max(list.copies, wanted.length))
     return members.filter(({ node }) => chosen.includes(node))
   }
-  return { voters: first(attendance.hasStandbys ? [...byZones(holding), ...wanted] : wanted), wished: first(wanted) }
+  return { voters: first(health.hasStandbys ? [...byZones(holding), ...wanted] : wanted), wished: first(wanted) }
 }
 
 /**
@@ -126,12 +126,12 @@ function chooseVoters(
 function chooseStandbys(
   others: readonly ListedMember[],
   voters: readonly ListedMember[],
-  attendance: Attendance & { readonly count: number },
+  health: MemberHealth & { readonly count: number },
 ): ListedMember[] {
-  const { count, isAble } = attendance
-  const mayStay = (member: ListedMember): boolean => !isSpare(member) && !isLate(member, attendance)
+  const { count, isAble } = health
+  const mayStay = (member: ListedMember): boolean => !isSpare(member) && !isLate(member, health)
   const isFull = (member: ListedMember): boolean =>
-    (attendance.crowdedMs?.(member.node as NodeId) ?? 0) >= takeOverDelayOf(member, attendance)
+    (health.crowdedMs?.(member.node as NodeId) ?? 0) >= takeOverDelayOf(member, health)
   const line = inLine(others.filter((member) => isFit(member, isAble) || mayStay(member)))
   const fit = line.filter((member) => isFit(member, isAble))
   const lacking = voters.filter((member) => !isFit(member, isAble)).length
@@ -140,7 +140,7 @@ function chooseStandbys(
   return [
     ...[...line.filter((member) => !isFull(member)), ...line.filter(isFull)].slice(0, count),
     ...fit.filter((member, at) => at < lacking || member.joinedIn === newest),
-    ...line.filter((member) => keepsCopy(member, attendance) && !isFull(member)).slice(0, count),
+    ...line.filter((member) => keepsCopy(member, health) && !isFull(member)).slice(0, count),
   ]
 }
 
@@ -151,13 +151,13 @@ export function inLine(members: readonly ListedMember[]): readonly ListedMember[
   )
 }
 
-function keepsCopy(member: ListedMember, { hasStandbys, hasCopy }: Attendance): boolean {
+function keepsCopy(member: ListedMember, { hasStandbys, hasCopy }: MemberHealth): boolean {
   return hasStandbys === true && !isSpare(member) && hasCopy?.(member.node as NodeId) === true
 }
 
 /** Whether a member loses its place even if no other can take it. */
-function isLost({ node, stoppedIn }: ListedMember, attendance: Attendance): boolean {
-  const { choosesRoles = false, takeOverAfterMs = 0, isEmptied, silentMs } = attendance
+function isLost({ node, stoppedIn }: ListedMember, health: MemberHealth): boolean {
+  const { choosesRoles = false, takeOverAfterMs = 0, isEmptied, silentMs } = health
   const hasShrunk = stoppedIn !== undefined && silentMs(node as NodeId) >= Math.max(SHRINK_MS, takeOverAfterMs)
   return choosesRoles && (hasShrunk || isEmptied(node as NodeId))
 }
@@ -168,28 +168,28 @@ function isLost({ node, stoppedIn }: ListedMember, attendance: Attendance): bool
  *
  * @param missing the member with the longest absence comes last
  */
-function overdue(missing: readonly ListedMember[], state: ClusterState, attendance: Attendance): ListedMember[] {
+function overdue(missing: readonly ListedMember[], state: ClusterState, health: MemberHealth): ListedMember[] {
   const { list, shardMap, isAway, replicas } = state
   // If several disks are full, the data is probably too large for a spare as well.
   const isCrowded = (member: ListedMember): boolean =>
-    attendance.choosesRoles === true &&
+    health.choosesRoles === true &&
     missing.length === 1 &&
-    (attendance.crowdedMs?.(member.node as NodeId) ?? 0) >= takeOverDelayOf(member, attendance)
-  const late = missing.filter((member) => isLate(member, attendance) || isCrowded(member))
-  if (attendance.choosesRoles || late.length === 0) return late
+    (health.crowdedMs?.(member.node as NodeId) ?? 0) >= takeOverDelayOf(member, health)
+  const late = missing.filter((member) => isLate(member, health) || isCrowded(member))
+  if (health.choosesRoles || late.length === 0) return late
   const present = list.members.filter(({ node }) => !isAway(node as NodeId))
   const isChanging =
     list.members.some((one) => isLeaving(one) || (isSpare(one) && hasShards(state, one))) ||
     shardMap.groups.some(({ group }) => replicas(group) === undefined)
-  return attendance.isUpgrading || isChanging || present.length < list.copies ? [] : late.slice(-1)
+  return health.isUpgrading || isChanging || present.length < list.copies ? [] : late.slice(-1)
 }
 
 function hasShards({ shardMap }: ClusterState, { node }: ListedMember): boolean {
   return shardMap.groups.some(({ replicas }) => replicas.includes(node as NodeId))
 }
 
-function isLate(member: ListedMember, attendance: Attendance): boolean {
-  return attendance.silentMs(member.node as NodeId) >= takeOverDelayOf(member, attendance)
+function isLate(member: ListedMember, health: MemberHealth): boolean {
+  return health.silentMs(member.node as NodeId) >= takeOverDelayOf(member, health)
 }
 
 function takeOverDelayOf({ stoppedIn }: ListedMember, { choosesRoles, takeOverAfterMs }: RoleSettings): Millis {
@@ -197,13 +197,13 @@ function takeOverDelayOf({ stoppedIn }: ListedMember, { choosesRoles, takeOverAf
 }
 
 /** Returns the list without a spare that is gone, and that nothing depends on any more; undefined if there is none. */
-export function withoutGone(state: ClusterState, attendance: Attendance): MemberList | undefined {
+export function withoutGone(state: ClusterState, health: MemberHealth): MemberList | undefined {
   const { list, isAway, acceptors = [] } = state
-  const { choosesRoles, isAble, isEmptied, isRelayed, silentMs } = attendance
+  const { choosesRoles, isAble, isEmptied, isRelayed, silentMs } = health
   const gone = list.members.find((member) => {
     const node = member.node as NodeId
     const hasStopped = member.stoppedIn !== undefined && isAway(node) && silentMs(node) > 0
-    const isGone = isEmptied(node) || (!isRelayed(node) && (hasStopped || (choosesRoles && isLate(member, attendance))))
+    const isGone = isEmptied(node) || (!isRelayed(node) && (hasStopped || (choosesRoles && isLate(member, health))))
     // Each of two acceptors has all registers, so the other one can go on alone.
     const hasTwin = acceptors.length === 2 && acceptors.some(isAble)
     const isIdle = isSpare(member) && (hasTwin || !acceptors.includes(node))

@@ -34,7 +34,7 @@ import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
 import type { Voters } from '../../protocol/raft/quorum.ts'
 import { readAcceptors, readPaxosMessage, writeAcceptors, writePaxosMessage } from '../../wire/paxos.ts'
 import type { AcceptorReport } from '../member/request.ts'
-import { NO_WARRANT, refusal } from '../stream/refusal.ts'
+import { STALE_TOKEN, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
 export interface RegistersPorts extends TimePorts {
@@ -241,7 +241,7 @@ export class PaxosRegisters {
     this.#ports.schedule()
   }
 
-  /** @param isFenced tells whether the warrant of a tool's write has ended */
+  /** @param isFenced tells whether the fencing token of a tool's write has ended */
   request(source: ReplyTarget, { id, bytes }: Request, isFenced?: () => boolean): void {
     const list = readRegisterListCall(new ByteReader(bytes))
     if (list !== undefined) {
@@ -523,7 +523,7 @@ class RegisterCaller implements RegisterRequest {
     this.#caller = caller
   }
 
-  /** Each attempt asks anew, so a write that has waited beyond the end of its warrant changes nothing. */
+  /** Each attempt asks anew, so a write that has waited beyond the end of its fencing token changes nothing. */
   get change(): Change {
     return this.#caller.isFenced?.() === true ? { type: 'get' } : this.#change
   }
@@ -532,7 +532,7 @@ class RegisterCaller implements RegisterRequest {
     const { source, id, durability, copies, isFenced } = this.#caller
     const mayHaveChanged = typeof outcome === 'string' || outcome.status === 'written' || outcome.status === 'deleted'
     if (outcome === 'no-quorum') source.reply(id, REPLY.refused, NO_QUORUM)
-    else if (!mayHaveChanged && isFenced?.() === true) source.reply(id, REPLY.refused, NO_WARRANT)
+    else if (!mayHaveChanged && isFenced?.() === true) source.reply(id, REPLY.refused, STALE_TOKEN)
     else {
       const answer = outcome === 'unknown' ? UNKNOWN : outcome
       const writer = new ByteWriter(16 + (answer.value?.length ?? 0))

@@ -113,4 +113,4 @@ export function unknownOperation(operation: number): Uint8Array {
   return refusal('UNSUPPORTED', message)
 }
 
-export const NO_WARRANT: Uint8Array = refusal('FENCED', 'another run has taken over, or has ended: let that one finish')
+export const STALE_TOKEN: Uint8Array = refusal('FENCED', 'another run has taken over, or has ended: let that one finish')

@@ -50,7 +50,7 @@ export class LeaseTable implements Table, LeaseView {
   readonly #shut: Set<Lock> = new Set()
   readonly #attached: Map<string, Lease> = new Map()
   readonly #fences: Fences
-  readonly tied: Set<number> = new Set()
+  readonly ephemeral: Set<number> = new Set()
   #claims = 0
   #waiting = 0
   #dueAt: LeaderMicros = Number.POSITIVE_INFINITY
@@ -158,7 +158,7 @@ export class LeaseTable implements Table, LeaseView {
     if (kind === LEASE_COMMAND.grant) this.#grant(task)
     else if (kind === LEASE_COMMAND.acquire) this.#acquire(task)
     else if (kind === LEASE_COMMAND.leaseExpire) this.#end(task, true)
-    else if (kind === LEASE_COMMAND.tie) this.#tie(task)
+    else if (kind === LEASE_COMMAND.ephemeral) this.#markEphemeral(task)
     else if (kind === LEASE_COMMAND.leaseRemaining) this.#noteRemaining(task)
     else if (kind === LEASE_COMMAND.fence) setOutcome(task.outcome, STATUS.unsupported)
     else if (kind === LEASE_COMMAND.attach) this.#attach(task)
@@ -234,7 +234,7 @@ export class LeaseTable implements Table, LeaseView {
       remaining: (id, leftMs) => {
         this.#known(id).leftMs = leftMs
       },
-      tied: (id) => void this.tied.add(this.#known(id).id),
+      ephemeral: (id) => void this.ephemeral.add(this.#known(id).id),
       attached: (lease, key) => void (isKept(key.map) && this.#attachTo(this.#known(lease), key)),
       followUp: (number, followUp) => void (isKept(followUp.map) && this.followUps.set(number, followUp)),
       lock: (lock) => this.#loadLock({ ...lock, shutUntil: lock.shutUntil && lock.shutUntil + age }),
@@ -262,12 +262,12 @@ export class LeaseTable implements Table, LeaseView {
     this.#leases.set(id, { id, ttlMs, leftMs: ttlMs, locks: new Set(), keys: new Map() })
   }
 
-  #tie({ reader, end, outcome }: Task): void {
+  #markEphemeral({ reader, end, outcome }: Task): void {
     const id = readLease(reader)
     const isNear = reader.u8() === 1
     expectEnd(reader, end)
-    if (isNear && this.has(id)) this.tied.add(id)
-    else this.tied.delete(id)
+    if (isNear && this.has(id)) this.ephemeral.add(id)
+    else this.ephemeral.delete(id)
     setOutcome(outcome, this.has(id) ? STATUS.ok : STATUS.absent)
   }
 
@@ -296,7 +296,7 @@ export class LeaseTable implements Table, LeaseView {
   #endLease(lease: Lease, expired: boolean, time: LeaderMicros): number {
     const { id } = lease
     this.#leases.delete(id)
-    this.tied.delete(id)
+    this.ephemeral.delete(id)
     this.version++
     for (const lock of [...lease.locks].sort((a, b) => numberOf(a, id) - numberOf(b, id))) {
       const { held, claim } = required(this.#remove(lock, lease), 'a claim of the lease')
@@ -573,7 +573,7 @@ export class LeaseTable implements Table, LeaseView {
     return {
       leases: [...this.#leases.values()],
       followUps: this.followUps,
-      tied: this.tied,
+      ephemeral: this.ephemeral,
       locks: this.#locks.values(),
       fences: this.#fences.all,
       forgotten: this.#fences.forgotten,

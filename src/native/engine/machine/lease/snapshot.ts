@@ -26,7 +26,7 @@ const RECORD = {
   forgotten: 7,
   remaining: 8,
   followUp: 9,
-  tied: 10,
+  ephemeral: 10,
 } as const
 
 export interface AttachedKey {
@@ -44,7 +44,7 @@ export interface LeaseState {
     readonly keys: ReadonlyMap<string, AttachedKey>
   }[]
   readonly followUps: ReadonlyMap<number, Binding>
-  readonly tied: Iterable<number>
+  readonly ephemeral: Iterable<number>
   readonly locks: Iterable<Lock>
   readonly fences: Iterable<readonly [string, { readonly token: number; readonly touched: LeaderMicros }]>
   readonly forgotten: { readonly token: number; readonly touched: LeaderMicros }
@@ -53,7 +53,7 @@ export interface LeaseState {
 export interface LeaseSink {
   lease(id: number, ttlMs: number): void
   remaining(id: number, leftMs: number): void
-  tied(id: number): void
+  ephemeral(id: number): void
   attached(lease: number, key: AttachedKey): void
   followUp(number: number, followUp: Binding): void
   lock(lock: Pick<Lock, 'name' | 'of' | 'shutUntil' | 'revision'>): void
@@ -66,7 +66,7 @@ export function encodeLeases(state: LeaseState): readonly Uint8Array[] {
   const sections: Uint8Array[] = []
   const isCorrected = state.forgotten.token > 0 || state.leases.some(({ ttlMs, leftMs }) => leftMs < ttlMs)
   const writer = new ByteWriter()
-  for (const encode of [...records(state), ...followUpRecords(state), ...tieRecords(state)]) {
+  for (const encode of [...records(state), ...followUpRecords(state), ...ephemeralRecords(state)]) {
     if (writer.length > FULL_BYTES) sections.push(writer.copy())
     if (writer.length === 0) writer.u8(isCorrected ? CORRECTED_VERSION : VERSION)
     encode(writer)
@@ -128,10 +128,10 @@ function* followUpRecords({ followUps }: LeaseState): Generator<(writer: ByteWri
   }
 }
 
-function* tieRecords({ tied }: LeaseState): Generator<(writer: ByteWriter) => void> {
-  for (const id of tied) {
+function* ephemeralRecords({ ephemeral }: LeaseState): Generator<(writer: ByteWriter) => void> {
+  for (const id of ephemeral) {
     yield (writer) => {
-      writer.u8(RECORD.tied)
+      writer.u8(RECORD.ephemeral)
       writer.u53(id)
     }
   }
@@ -171,7 +171,7 @@ export function readLeases(reader: ByteReader, sink: LeaseSink): void {
     else if (record === RECORD.waiter) sink.claim(reader.text(KEY_LIMIT_BYTES), readClaim(reader), false)
     else if (record === RECORD.fence) sink.fence(reader.text(KEY_LIMIT_BYTES), reader.u53(), reader.u53())
     else if (record === RECORD.forgotten) sink.forgotten(reader.u53(), reader.u53())
-    else if (record === RECORD.tied) sink.tied(reader.u53())
+    else if (record === RECORD.ephemeral) sink.ephemeral(reader.u53())
     else if (record === RECORD.followUp) sink.followUp(reader.u53(), readBinding(reader))
     else throw malformed(`the part of a snapshot with leases has a record of the unknown kind ${record}`)
   }

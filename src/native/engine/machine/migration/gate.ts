@@ -38,7 +38,7 @@ const UNBARRED: ReadonlySet<number> = new Set([
   LEASE_COMMAND.letGo,
   LEASE_COMMAND.leaseExpire,
   LEASE_COMMAND.leaseRemaining,
-  LEASE_COMMAND.tie,
+  LEASE_COMMAND.ephemeral,
   BINDING_COMMAND.bind,
   BINDING_COMMAND.unbind,
   BINDING_COMMAND.followUpsDone,

@@ -101,7 +101,7 @@ const COMMANDS: readonly Row[] = [
 
   [LEASE_COMMAND.leaseRemaining, LEVEL_0_2, inTable],
   [Object.values(BINDING_COMMAND), LEVEL_0_3, inTable],
-  [LEASE_COMMAND.tie, LEVEL_0_4, inTable],
+  [LEASE_COMMAND.ephemeral, LEVEL_0_4, inTable],
 
   [SCHEDULE_COMMAND.schedulePut, LEVEL_0_2, inTable],
 

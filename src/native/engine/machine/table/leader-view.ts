@@ -106,8 +106,8 @@ export interface LeaseView {
   /** `leftMs`: how long a lease lasts under a new leader. Less than `ttlMs` if its client has been silent. */
   leases(): Iterable<{ readonly id: number; readonly ttlMs: number; readonly leftMs: number }>
   has(lease: number): boolean
-  /** The tied leases whose holders run beside the leader, and so may die with it. */
-  readonly tied: ReadonlySet<number>
+  /** The ephemeral leases whose holders run beside the leader, and so may die with it. */
+  readonly ephemeral: ReadonlySet<number>
   /** Whether the lease holds a lock, or waits for one. */
   hasClaims(lease: number): boolean
   /** The commands that other shards must still execute, by their numbers: see `BINDING_COMMAND`. */

@@ -234,7 +234,7 @@ describe('members', () => {
   })
 
   test('a node that restarts after others have taken over some of its replicas serves the groups that it still has', async () => {
-    const [self, heir] = ['n1', 'n2'].map((node) => ({
+    const [self, successor] = ['n1', 'n2'].map((node) => ({
       node,
       directory: `directory of ${node}`,
       address: `${node}:7400`,
@@ -246,7 +246,7 @@ describe('members', () => {
       ...NO_MANIFEST,
       level: LEVEL_0_2,
       membership: { founders, founded: true },
-      members: { ...listOf(heir ? [...founders, heir] : []), version: 1 },
+      members: { ...listOf(successor ? [...founders, successor] : []), version: 1 },
       shardMap: { ...first, epoch: 2, groups },
     })
     const store = { read: () => manifest, replace: (_: unknown, done: (error: undefined) => void) => done(undefined) }

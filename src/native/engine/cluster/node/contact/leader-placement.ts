@@ -89,7 +89,7 @@ export class LeaderPlacement implements NodePart {
     return this.#scores.standingOf(node)
   }
 
-  /** Whether this node leads a group by right, so that `heirOf` would find nobody. */
+  /** Whether this node leads a group by right, so that `successorOf` would find nobody. */
   keeps(id: GroupId): boolean {
     const { self } = this.#context.ports
     return this.standingOf(self) === STANDING.good && (id === META_GROUP || this.preferred(id) === self)
@@ -101,14 +101,14 @@ export class LeaderPlacement implements NodePart {
    *
    * @param able the other voters that could take over
    */
-  heirOf(id: GroupId, able: readonly NodeId[]): NodeId | undefined {
+  successorOf(id: GroupId, able: readonly NodeId[]): NodeId | undefined {
     const { self } = this.#context.ports
     // Any replica can lead the meta group just as well, so it has no preferred leader.
     const preferred = id === META_GROUP || this.#isInDoubt ? undefined : this.preferred(id)
-    const heir = able.find((node) => node === preferred)
-    if (!this.#isFree(id)) return heir
+    const successor = able.find((node) => node === preferred)
+    if (!this.#isFree(id)) return successor
     const least = Math.min(...[self, ...able].map((node) => this.#rankOf(node)))
-    if (heir !== undefined && this.#rankOf(heir) === least) return heir
+    if (successor !== undefined && this.#rankOf(successor) === least) return successor
     const rank = this.#rankOf(self)
     // If each leader becomes slow in turn, the calm times of the others hold the next move back.
     const isHeld = rank === STANDING.slow && least === STANDING.wasSlow && this.#scores.hasRelapsed

@@ -42,7 +42,7 @@ export interface Led {
 
 /** The peers as this node sees them: whether they are alive, whether they are ready, and which should lead. */
 interface Peers {
-  readonly leaderPlacement: Pick<LeaderPlacement, 'heirOf' | 'hub' | 'isSlow' | 'keeps' | 'preferred' | 'standingOf'>
+  readonly leaderPlacement: Pick<LeaderPlacement, 'successorOf' | 'hub' | 'isSlow' | 'keeps' | 'preferred' | 'standingOf'>
   readonly liveness: NodeLiveness
   readonly readiness: Readiness
 }
@@ -252,11 +252,11 @@ export class Leaders {
     const able = votersOf(group).filter(
       ({ node }) => now - (this.#readySince.get(node) ?? now) >= SETTLED_MS && this.#liveness.hasAnswered(node),
     )
-    const heir = this.#leaderPlacement.heirOf(
+    const successor = this.#leaderPlacement.successorOf(
       group.id,
       able.map(({ node }) => node),
     )
-    const progress = able.find(({ node }) => node === heir)
+    const progress = able.find(({ node }) => node === successor)
     // The entries that are under way on a slow link are no sign of a replica that lags.
     if (progress === undefined || !(keepsUp(progress, group.core.commit) || (isSlow && progress.state === 'replicate')))
       return false

@@ -32,7 +32,7 @@ interface StopParts {
   readonly members: Members
   readonly leaderless: {
     readonly registers: PaxosRegisters
-    readonly eventual: { handOver(heirs: readonly NodeId[], since: Millis): boolean }
+    readonly eventual: { handOver(successors: readonly NodeId[], since: Millis): boolean }
   }
 }
 
@@ -113,9 +113,9 @@ export class OrderlyStop {
   #mayEnd({ since, backupAt, deadline }: Release): boolean {
     const { ports, isStopped } = this.#context
     const now = ports.clock.now()
-    const isAwaited = this.#hasHeirs && !this.#isDispensable(since)
+    const isAwaited = this.#hasSuccessors && !this.#isDispensable(since)
     if ((isAwaited || this.#movesVotes) && now < backupAt) return false
-    if (!isStopped && this.#lastBackup.isWanted && (this.#hasOnlyCopy || this.#isNeededBy(this.#heirs))) {
+    if (!isStopped && this.#lastBackup.isWanted && (this.#hasOnlyCopy || this.#isNeededBy(this.#successors))) {
       const urgency = now >= deadline ? 'late' : now >= backupAt ? 'soon' : 'none'
       const outcome = this.#lastBackup.step(urgency, this.#working.flatMap(votersOf).every(this.#isServing))
       if (outcome === 'waiting') return false
@@ -124,7 +124,7 @@ export class OrderlyStop {
       return true
     }
     if (isAwaited && now < deadline) return false
-    if (isAwaited && this.#isNeededBy(this.#heirs))
+    if (isAwaited && this.#isNeededBy(this.#successors))
       ports.observe({ type: 'stop', step: 'late', missing: this.#missing })
     return true
   }
@@ -134,7 +134,7 @@ export class OrderlyStop {
     const { readiness } = this.#parts
     const { self, clock } = this.#context.ports
     if (clock.now() >= (this.#asksFrom?.votes ?? 0) || !this.#isSteered) return false
-    const ready = this.#heirs.filter((node) => readiness.hasCopy(node))
+    const ready = this.#successors.filter((node) => readiness.hasCopy(node))
     const isMovable = (voters: readonly NodeId[]): boolean =>
       voters.length > 2 && voters.includes(self) && ready.some((node) => !voters.includes(node))
     return this.#working.flatMap(votersOf).some(isMovable)
@@ -142,9 +142,9 @@ export class OrderlyStop {
 
   /** Whether the members that stay lack the data of a shard that this node has. */
   get #hasOnlyCopy(): boolean {
-    const [heirs, parts] = [this.#heirs, { ...this.#parts, settings: this.#context.settings }]
+    const [successors, parts] = [this.#successors, { ...this.#parts, settings: this.#context.settings }]
     const isOnlyCopy = ({ id, core }: Group): boolean =>
-      id !== META_GROUP && !core.isNew && !heirs.some((node) => hasData(parts, node, id))
+      id !== META_GROUP && !core.isNew && !successors.some((node) => hasData(parts, node, id))
     return this.#working.some(isOnlyCopy)
   }
 
@@ -171,8 +171,8 @@ export class OrderlyStop {
   get #need(): StopNeed | undefined {
     const now = this.#context.ports.clock.now()
     const { copies = Infinity, votes = Infinity } = this.#asksFrom ?? {}
-    if (now < copies || !this.#hasHeirs || !this.#isNeededBy(this.#heirs)) return undefined
-    return now >= votes || !this.#areHeirsMany ? 'votes' : 'copies'
+    if (now < copies || !this.#hasSuccessors || !this.#isNeededBy(this.#successors)) return undefined
+    return now >= votes || !this.#areSuccessorsMany ? 'votes' : 'copies'
   }
 
   /** Whether the cluster can change any role for this stop. */
@@ -185,25 +185,25 @@ export class OrderlyStop {
     return meta !== undefined && votersOf(meta).every(this.#isServing)
   }
 
-  get #hasHeirs(): boolean {
-    return this.#isSteered && (this.#context.settings.choosesRoles ? this.#expectsHeir : this.#areHeirsMany)
+  get #hasSuccessors(): boolean {
+    return this.#isSteered && (this.#context.settings.choosesRoles ? this.#expectsSuccessor : this.#areSuccessorsMany)
   }
 
   /** Whether another node stays. The list of members may not know of its start yet. */
-  get #expectsHeir(): boolean {
+  get #expectsSuccessor(): boolean {
     const { groups, members, transport } = this.#parts
     const isBack = ({ node, stoppedIn = Infinity }: ListedMember): boolean =>
       transport.isUp(node as NodeId) && (transport.generations.get(node) ?? 0) > stoppedIn
-    return this.#heirs.length > 0 || members.hasCandidates || groups.memberList.members.some(isBack)
+    return this.#successors.length > 0 || members.hasCandidates || groups.memberList.members.some(isBack)
   }
 
-  /** Whether the heirs can be a majority of all copies. */
-  get #areHeirsMany(): boolean {
-    return this.#heirs.length >= majorityOf(this.#parts.groups.memberList.copies)
+  /** Whether the successors can be a majority of all copies. */
+  get #areSuccessorsMany(): boolean {
+    return this.#successors.length >= majorityOf(this.#parts.groups.memberList.copies)
   }
 
   /** The other members that are up, and stay. */
-  get #heirs(): readonly NodeId[] {
+  get #successors(): readonly NodeId[] {
     const { groups, transport, readiness } = this.#parts
     const isAble = (node: NodeId): boolean =>
       transport.isUp(node) && !readiness.standsAside(node) && !readiness.has('announced', node)
@@ -211,7 +211,7 @@ export class OrderlyStop {
   }
 
   get #missing(): readonly NodeId[] {
-    const present = [this.#context.ports.self, ...this.#heirs]
+    const present = [this.#context.ports.self, ...this.#successors]
     return this.#parts.groups.members.filter((node) => !present.includes(node))
   }
 
@@ -225,9 +225,9 @@ export class OrderlyStop {
 
   #isDispensable(since: Millis): boolean {
     const { readiness, leaderless } = this.#parts
-    const heirs = this.#heirs
-    const current = heirs.filter((node) => readiness.hasCaughtUp(node))
-    return leaderless.eventual.handOver(heirs, since) && this.#isAnnounced && !this.#isNeededBy(current)
+    const successors = this.#successors
+    const current = successors.filter((node) => readiness.hasCaughtUp(node))
+    return leaderless.eventual.handOver(successors, since) && this.#isAnnounced && !this.#isNeededBy(current)
   }
 
   /** Whether a group or the registers have a majority now, and would lose it if only these nodes were left. */

@@ -66,7 +66,7 @@ export class FullDiskProxy {
   /**
    * Passes a request on. Returns false if this node must answer it.
    *
-   * @param inner the request without its warrant
+   * @param inner the request without its fencing token
    */
   takes(source: Source, request: Request, inner: Request): boolean {
     const isAside = this.isBehind || this.#ports.isDiskFull()

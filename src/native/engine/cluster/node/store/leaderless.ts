@@ -5,7 +5,7 @@ import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { FIRST_LEVEL, LEVEL_0_3 } from '../../../../format/command/level.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
-import { readWarranted } from '../../../../format/wire/warrant.ts'
+import { readFenced } from '../../../../format/wire/fencing-token.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
 import { LoggedStore } from '../../../host/local-store.ts'
 import type { Voters } from '../../../protocol/raft/quorum.ts'
@@ -45,7 +45,7 @@ const OPERATIONS: ReadonlySet<number> = new Set([
   OPERATION.eventual,
   OPERATION.eventualTimed,
   OPERATION.eventualWatch,
-  OPERATION.warranted,
+  OPERATION.fenced,
 ])
 
 const STRANDED = refusal(
@@ -160,8 +160,8 @@ export class Leaderless implements NodePart {
     const nodes = staying(this.#parts.groups.memberList)
     this.#leavesSince = nodes.includes(this.#ports.self) ? undefined : (this.#leavesSince ?? this.#ports.clock.now())
     if (this.#leavesSince === undefined) return true
-    const heirs = nodes.filter((node) => this.#parts.transport.isUp(node) && !this.#parts.readiness.isBehind(node))
-    return heirs.length === 0 || !this.eventual.isKeptBy(heirs, this.#leavesSince)
+    const successors = nodes.filter((node) => this.#parts.transport.isUp(node) && !this.#parts.readiness.isBehind(node))
+    return successors.length === 0 || !this.eventual.isKeptBy(successors, this.#leavesSince)
   }
 
   /** Deletes the registers, because this node's data directory is an older copy. */
@@ -187,17 +187,17 @@ export class Leaderless implements NodePart {
   /** Answers a request. False if its operation belongs to another part, or is unknown. */
   answer(source: Source, request: Request): boolean {
     if (!OPERATIONS.has(request.operation)) return false
-    if (request.operation !== OPERATION.warranted) this.#answer(source, request, request)
+    if (request.operation !== OPERATION.fenced) this.#answer(source, request, request)
     else {
-      const { warrant, request: inner } = readWarranted(request)
-      this.#answer(source, request, inner, () => !this.eventual.hasWarrant(warrant))
+      const { token, request: inner } = readFenced(request)
+      this.#answer(source, request, inner, () => !this.eventual.hasFencingToken(token))
     }
     return true
   }
 
   /**
-   * @param whole the request with its warrant
-   * @param isFenced tells whether that warrant has ended
+   * @param whole the request with its fencing token
+   * @param isFenced tells whether that fencing token has ended
    */
   #answer(source: Source, whole: Request, request: Request, isFenced?: () => boolean): void {
     // A new node has no data yet, and may never become a member. So it sends the client to another node.

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
 import type { NodeId } from '../../../../../../src/base/identity.ts'
 import type { ClusterState } from '../../../../../../src/native/engine/cluster/member/plan.ts'
-import { type Attendance, withoutGone, withRoles } from '../../../../../../src/native/engine/cluster/member/roles.ts'
+import { type MemberHealth, withoutGone, withRoles } from '../../../../../../src/native/engine/cluster/member/roles.ts'
 import {
   type ListedMember,
   listOf,
@@ -25,7 +25,7 @@ const [AUTOMATIC, AFTER_A_MINUTE] = [{ choosesRoles: true }, { takeOverAfterMs: 
 
 const standby = (joinedIn: number): Seen => ({ state: 'standby', joinedIn })
 
-function view(cluster: Cluster, settings: Partial<Attendance> = {}, more: Partial<ClusterState> = {}) {
+function view(cluster: Cluster, settings: Partial<MemberHealth> = {}, more: Partial<ClusterState> = {}) {
   const members = Object.entries(cluster).map(([node, { away: _away, ...member }]) => ({
     node,
     directory: `of-${node}`,
@@ -47,8 +47,8 @@ function view(cluster: Cluster, settings: Partial<Attendance> = {}, more: Partia
 }
 
 function keepers(...given: Parameters<typeof view>): string {
-  const [state, attendance] = view(...given)
-  return seatsOf(withRoles(state, attendance) ?? state.list).join('')
+  const [state, health] = view(...given)
+  return seatsOf(withRoles(state, health) ?? state.list).join('')
 }
 
 test('if several members are away for long, the others first take over the data of the one that has been away longest', () => {
@@ -97,8 +97,8 @@ test('members lose their votes for a stop only if another member stays', () => {
 /** Returns the voters and the stand-bys, if the members in `whole` have a copy. */
 function roles(cluster: Cluster, whole: string): string {
   const hasCopy = (node: NodeId) => whole.includes(node)
-  const [state, attendance] = view(cluster, { ...AUTOMATIC, hasStandbys: true, hasCopy })
-  const list = withRoles(state, attendance) ?? state.list
+  const [state, health] = view(cluster, { ...AUTOMATIC, hasStandbys: true, hasCopy })
+  const list = withRoles(state, health) ?? state.list
   return `${seatsOf(list).join('')} ${standbysOf(list).join('')}`
 }
 

@@ -174,8 +174,8 @@ describe('a lease', () => {
 
   test('the end of a lease deletes its keys, except those that were written again after they were attached', () => {
     const shard = shardWith(1)
-    const tied = (key: string) => together([part(setting(key, 1)), attachPart('m', key, 1)])
-    apply(shard, 2, tied('mine'), tied('written'), tied('again'), setting('written', 2), tied('again'))
+    const attached = (key: string) => together([part(setting(key, 1)), attachPart('m', key, 1)])
+    apply(shard, 2, attached('mine'), attached('written'), attached('again'), setting('written', 2), attached('again'))
     const copy = restored(shard)
     for (const each of [shard, copy]) {
       apply(each, 3, expiring(1))

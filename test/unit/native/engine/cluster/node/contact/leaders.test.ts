@@ -13,7 +13,7 @@ const leaderPlacement = {
   keeps: () => false,
   preferred: () => PREFERRED,
   standingOf: () => 0,
-  heirOf: (_: GroupId, able: readonly NodeId[]) => able.find((node) => node === PREFERRED),
+  successorOf: (_: GroupId, able: readonly NodeId[]) => able.find((node) => node === PREFERRED),
 }
 
 /** A leader's replica of a group with one peer, which has a vote or only follows the log. */

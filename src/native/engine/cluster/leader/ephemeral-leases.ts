@@ -1,17 +1,17 @@
-/** Ends a tied lease soon after its holder's connection has closed, without waiting for its ttl. See decision 100. */
+/** Ends an ephemeral lease soon after its holder's connection has closed, without waiting for its ttl. See decision 100. */
 
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
-import { encodeLease, encodeTie, LEASE_COMMAND } from '../../../format/command/lease.ts'
+import { encodeLease, encodeEphemeral, LEASE_COMMAND } from '../../../format/command/lease.ts'
 import type { HandoverNote } from '../../../format/wire/handover-note.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Source } from '../stream/source.ts'
 import { CLAIM_MS } from './delivery-leases.ts'
 import type { LeasePorts } from './leases.ts'
 
-export interface TiePorts extends LeasePorts {
+export interface EphemeralPorts extends LeasePorts {
   inherited(): HandoverNote | undefined
   peers(): readonly NodeId[]
   /** `-Infinity` for a peer that is not connected. */
@@ -27,8 +27,8 @@ interface Presence {
   readonly id: number
 }
 
-export class Ties {
-  readonly #ports: TiePorts
+export class EphemeralLeases {
+  readonly #ports: EphemeralPorts
   /** The newest stream of each lease. The connection of an earlier one may be dead. */
   readonly #present = new Map<number, Presence>()
   readonly #absent = new Map<number, Timer>()
@@ -36,7 +36,7 @@ export class Ties {
   readonly #places = new Map<number, boolean>()
   #isLeading = false
 
-  constructor(ports: TiePorts) {
+  constructor(ports: EphemeralPorts) {
     this.#ports = ports
   }
 
@@ -66,8 +66,8 @@ export class Ties {
     if (!this.#isLeading) this.#takeOver()
     for (const [lease, isNear] of this.#places) {
       this.#places.delete(lease)
-      if (isNear !== this.#ports.leases().tied.has(lease))
-        this.#propose(anonymousCommand(LEASE_COMMAND.tie, (writer) => encodeTie(writer, lease, isNear)))
+      if (isNear !== this.#ports.leases().ephemeral.has(lease))
+        this.#propose(anonymousCommand(LEASE_COMMAND.ephemeral, (writer) => encodeEphemeral(writer, lease, isNear)))
     }
   }
 
@@ -75,7 +75,7 @@ export class Ties {
   #takeOver(): void {
     this.#isLeading = true
     const absent = this.#ports.inherited()?.absent
-    for (const lease of absent ?? this.#ports.leases().tied)
+    for (const lease of absent ?? this.#ports.leases().ephemeral)
       if (!this.#present.has(lease)) this.#await(lease, absent === undefined ? CLAIM_MS : RETURN_MS)
   }
 
