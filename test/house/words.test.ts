@@ -17,6 +17,18 @@ const TERMS = {
   'local socket': /Door|(a|the|its) door\b/,
   pipeline: /\bwaves?\b/i,
   'handover note': /beque(st|ath)/i,
+  'fencing token':
+    /(?<![.`/]|async | {2})\bwarrant\b(?!\??: )|(?<!troupe\/)warrants|warranted|Warrant(?!Options|Scope)|WARRANT/,
+  ephemeral: /\b[tT]ied\b|(?<!\bis)Tied|\bTies\b/,
+  successor: /\bheir|Heir/,
+  health: /attendance/i,
+  // A turn belongs to the event loop or to a transaction, as the glossary says.
+  epoch: /RestoreTurn|NO_TURN|\btype Turn =/,
+  permit: /RunTurn|\bTurn\b.*solitude/,
+  'lane entry': /\bTurn</,
+  activation: /isInTurn|\.endTurn\(/,
+  'time slice or page': /(?<!get) turn\(\):|\.turn\(\)/,
+  'cursor or rank': /\bturn = 0\b|[tT]urns?\+\+|\+\+this\.#\w*[tT]urn/,
   'a name that says which mark or sessions': /(class|interface|type) (Marks?|Sessions)\b/,
 }
 

@@ -348,7 +348,8 @@ test('two operators who recover at once through different nodes give each shard 
   await lose(N3, N4, N5)
   const successors = new Map<number, Set<string>>()
   const note: Hook = (step, node) => {
-    if (step.type === 'take-over') successors.set(step.group, (successors.get(step.group) ?? new Set<string>()).add(node))
+    if (step.type === 'take-over')
+      successors.set(step.group, (successors.get(step.group) ?? new Set<string>()).add(node))
   }
   const runs = [N1, N2].map((node) => run(tool(note, [node]).recovery, [N3, N4, N5]))
   await scene.settled(Promise.allSettled(runs))

@@ -47,11 +47,11 @@ export function lockState(names: LockNames, keys: readonly StoredKey[]): LockSta
   return {
     lastGrant: keys.find(({ key }) => key === names.last)?.changed ?? 0n,
     holders: below(names.holders.from),
-    waiters: below(names.waiters.from).sort(byTurn),
+    waiters: below(names.waiters.from).sort(byPlaceInLine),
   }
 }
 
-function byTurn(one: Candidate, other: Candidate): number {
+function byPlaceInLine(one: Candidate, other: Candidate): number {
   if (one.isNext !== other.isNext) return one.isNext ? -1 : 1
   return one.created < other.created ? -1 : 1
 }

@@ -163,7 +163,7 @@ export class KafkaGroupMember {
       this.#member = answer.member
       if ('generation' in answer) joined = answer
     }
-    const assignment = assignInTurn(joined.members, places)
+    const assignment = assignRoundRobin(joined.members, places)
     const own = await this.#cluster.ask({ group }, syncGroup(joined, assignment, REBALANCE_MS), signal, this.#purpose)
     // Give up the old partitions: in a generation that this member has missed, others may have had them.
     if (before !== undefined && joined.generation !== before.generation + 1) this.#events.lost()
@@ -221,7 +221,7 @@ export class GroupDeleted extends Error {}
 /**
  * Gives the partitions of each topic to the members in turn, so that neighbouring partitions have different readers.
  */
-function assignInTurn(members: Joined['members'], places: readonly Place[]): Assignment {
+function assignRoundRobin(members: Joined['members'], places: readonly Place[]): Assignment {
   const assigned = new Map<string, Place[]>(members.map(({ member }) => [member, []]))
   for (const topic of new Set(places.map((place) => place.topic))) {
     const readers = members.filter(({ topics }) => topics.includes(topic)).map(({ member }) => member)

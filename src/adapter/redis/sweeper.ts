@@ -16,7 +16,7 @@ import { type Script, scriptOf, WHOLE } from './script.ts'
 
 const ROUND_MS: Millis = 1000
 /** How long a map is left to the program that has entered or claimed it. */
-const TURN_MS: Millis = 2000
+const CLAIM_MS: Millis = 2000
 /** The most maps that a program claims at once. */
 const MOST_MAPS = 100
 
@@ -32,12 +32,12 @@ end
 
 export const SWEEPER_SCRIPTS: Readonly<Record<'enter' | 'claim' | 'release', Script>> = {
   /** Enters a map: `map`. */
-  enter: scriptOf(`${SCHEDULE}plan(ARGV[1], after(${TURN_MS}))`),
+  enter: scriptOf(`${SCHEDULE}plan(ARGV[1], after(${CLAIM_MS}))`),
   /** Claims the maps that are due. Returns the time that marks this claim, and the maps. */
   claim: scriptOf(`${SCHEDULE}
 local due = redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', after(0), 'LIMIT', 0, ${MOST_MAPS})
-for _, map in ipairs(due) do plan(map, after(${TURN_MS})) end
-return { after(${TURN_MS}), due }`),
+for _, map in ipairs(due) do plan(map, after(${CLAIM_MS})) end
+return { after(${CLAIM_MS}), due }`),
   /** Plans the next sweep, or none, unless a writer has entered the map meanwhile: `map, claim, milliseconds`. */
   release: scriptOf(`${SCHEDULE}
 if tonumber(redis.call('ZSCORE', KEYS[1], ARGV[1]) or 0) == tonumber(ARGV[2]) then

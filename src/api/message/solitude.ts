@@ -1,4 +1,4 @@
-/** Lets the suspects of a program take turns. A suspect is work that was running at two crashes. See decision 114. */
+/** Lets the suspects of a program run one at a time. A suspect is work that was running at two crashes. See decision 114. */
 
 import { type Random, randomId } from '../../base/random.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
@@ -7,16 +7,16 @@ import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 const WAIT_MS: Millis = 30_000
 const HIGHEST_RANK = 5
 
-export interface Turn {
+export interface Permit {
   /** Whether the work may begin. */
   readonly isGiven: boolean
-  /** Whether no other suspect ran when the turn was given. */
+  /** Whether no other suspect ran when the permit was given. */
   readonly isAlone: boolean
-  /** Ends the turn, or leaves the line. */
+  /** Gives the permit back, or leaves the line. */
   end(): void
 }
 
-interface Suspect extends Turn {
+interface Suspect extends Permit {
   isGiven: boolean
   isAlone: boolean
   givenAt: Millis
@@ -35,7 +35,7 @@ export class Solitude {
   #id: number | undefined
   /** The suspects that wait, the lowest rank first. */
   readonly #line: Suspect[] = []
-  /** The suspects that have their turns, the latest one last. */
+  /** The suspects that have their permits, the latest one last. */
   readonly #running: Suspect[] = []
   #timer: Timer | undefined
 
@@ -49,19 +49,19 @@ export class Solitude {
     return this.#id
   }
 
-  /** When the latest suspect that still runs has got its turn; -Infinity if none runs. */
+  /** When the latest suspect that still runs has got its permit; -Infinity if none runs. */
   get since(): Millis {
     return this.#running.at(-1)?.givenAt ?? Number.NEGATIVE_INFINITY
   }
 
   /**
-   * Asks for a turn.
+   * Asks for a permit.
    *
    * @param rank how many crashes have counted against the work
-   * @param given called after the turn is given, but never within this call
+   * @param given called after the permit is given, but never within this call
    * @param mostMs the time after which the work begins beside others
    */
-  ask(rank: number, given: () => void, mostMs: Millis = Number.POSITIVE_INFINITY): Turn {
+  ask(rank: number, given: () => void, mostMs: Millis = Number.POSITIVE_INFINITY): Permit {
     const { clock, scheduler } = this.#ports
     const end = (): void => {
       suspect.limit?.cancel()

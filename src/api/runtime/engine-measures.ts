@@ -64,8 +64,8 @@ export class EngineMeasures {
         return { items: items.filter(({ name }) => routes.find(name) === engine), unmeasured }
       })
     })
-    const turns = new Turns<GroupLag>(({ topic, records }) => [topic, records])
-    this.#groups = topicAdmin && new ThrottledMeasure(ports, (call) => measureGroups(topicAdmin, turns, call))
+    const rotation = new Rotation<GroupLag>(({ topic, records }) => [topic, records])
+    this.#groups = topicAdmin && new ThrottledMeasure(ports, (call) => measureGroups(topicAdmin, rotation, call))
   }
 
   /** Never rejects. After `timeout`, it returns the figures of the measurement before. */
@@ -88,26 +88,32 @@ type NextCall = () => CallOptions
 
 function queueMeasurer(driver: FacetDriver): ((call: NextCall) => Promise<Figures<QueueFigures>>) | undefined {
   const [admin, lengths] = [driver.queueAdmin, driver.queueLengths?.bind(driver)]
-  const turns = new Turns<NamedQueueStats>((queue) => [queue.name, lengthOf(queue)])
-  if (admin !== undefined) return (call) => measureQueues(admin, turns, call)
+  const rotation = new Rotation<NamedQueueStats>((queue) => [queue.name, lengthOf(queue)])
+  if (admin !== undefined) return (call) => measureQueues(admin, rotation, call)
   return lengths && (async (call) => ({ items: await lengths(call()), unmeasured: 0 }))
 }
 
 async function measureQueues(
   admin: QueueAdmin,
-  turns: Turns<NamedQueueStats>,
+  rotation: Rotation<NamedQueueStats>,
   call: NextCall,
 ): Promise<Figures<NamedQueueStats>> {
   if (admin.overview === undefined) {
-    return turns.ask(await admin.queues(call()), async ({ name }) => [{ name, ...(await admin.stats(name, call())) }])
+    return rotation.ask(await admin.queues(call()), async ({ name }) => [
+      { name, ...(await admin.stats(name, call())) },
+    ])
   }
   const all = await admin.overview(call())
   const items = all.toSorted((one, other) => lengthOf(other) - lengthOf(one)).slice(0, MOST_QUEUES)
   return { items, unmeasured: all.length - items.length }
 }
 
-async function measureGroups(admin: TopicAdmin, turns: Turns<GroupLag>, call: NextCall): Promise<Figures<GroupLag>> {
-  return turns.ask(await admin.topics(call()), async ({ name }) =>
+async function measureGroups(
+  admin: TopicAdmin,
+  rotation: Rotation<GroupLag>,
+  call: NextCall,
+): Promise<Figures<GroupLag>> {
+  return rotation.ask(await admin.topics(call()), async ({ name }) =>
     (await admin.groups(name, call())).map((group) => lagOf(name, group)),
   )
 }
@@ -117,7 +123,7 @@ function lengthOf({ waiting, delayed, leased, dead }: NamedQueueStats): number {
 }
 
 /** Of too many queues or topics, keeps asking for the 100 with the largest backlogs. The others take turns. */
-class Turns<Item> {
+class Rotation<Item> {
   readonly #backlogOf: (item: Item) => readonly [name: string, backlog: number]
   #largest: ReadonlySet<string> = new Set()
   #next = 0

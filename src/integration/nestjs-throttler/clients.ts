@@ -10,8 +10,8 @@ import { realPorts } from '../../platform/system/ports.ts'
 import { lifetime, type StoreMap } from '../store/store-map.ts'
 import { type Answer, countHit, type Hits, type Rule } from './hits.ts'
 
-/** A busy replica leaves a key to the others for this many times its own turn, but at most this long. */
-const YIELD = { turns: 8, ms: 250 } as const
+/** A busy replica leaves a key to the others for this many times its own attempt, but at most this long. */
+const YIELD = { times: 8, ms: 250 } as const
 
 /** The key's time to live is the clock of its hits: the present is `endsAt` minus the time that is left. */
 interface Stored extends Hits {
@@ -52,17 +52,17 @@ export class Clients {
     let hasRival = false
     while (waiting.length > 0) {
       const begun = performance.now()
-      const outcome = await this.#turn(key, waiting)
+      const outcome = await this.#attempt(key, waiting)
       hasRival ||= outcome === 'conflict'
       // Without a pause, the replica that has won would be the first to write again, and the others would starve.
-      const rest = Math.min((performance.now() - begun) * (hasRival ? YIELD.turns : 1), YIELD.ms, this.#timeout / 4)
+      const rest = Math.min((performance.now() - begun) * (hasRival ? YIELD.times : 1), YIELD.ms, this.#timeout / 4)
       if (outcome === 'written' && waiting.length > 0) await pause(this.#ports, rest)
     }
     this.#waiting.delete(key)
   }
 
   /** Settles the requests that wait, unless another replica writes first. */
-  async #turn(key: string, waiting: Request[]): Promise<'written' | 'conflict' | 'over'> {
+  async #attempt(key: string, waiting: Request[]): Promise<'written' | 'conflict' | 'over'> {
     const { deadline } = required(waiting[0], 'a request')
     let size = waiting.length
     try {

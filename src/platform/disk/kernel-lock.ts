@@ -34,7 +34,7 @@ export function takeKernelLock(directory: string): Outcome {
 }
 
 /** Locks a file that exists only while it is locked. Does not wait. */
-export function takeTurnOnMacOs(path: string): Outcome {
+export function lockStartOnMacOs(path: string): Outcome {
   return attempt(() => {
     const descriptor = openSync(
       path,

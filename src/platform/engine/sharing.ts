@@ -19,7 +19,7 @@ import type { SharedNotes } from '../../native/client/queue/notes.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { type Invitation, liveOwner } from '../disk/directory-lock.ts'
-import { takeTurnOnMacOs } from '../disk/kernel-lock.ts'
+import { lockStartOnMacOs } from '../disk/kernel-lock.ts'
 import { connectLocalSocket, FREES_SOCKETS, listenLocally, socketPath } from '../network/local-socket.ts'
 import { processWide } from '../system/process-wide.ts'
 
@@ -148,10 +148,10 @@ async function startAlone<Node>(
   start: (invitation: Invitation) => Promise<Node>,
 ): Promise<{ readonly own: Node } | undefined> {
   const name = socketPath(`start ${realPathOf(directory)}`)
-  const turn = FREES_SOCKETS
+  const startLock = FREES_SOCKETS
     ? await listenLocally(name, (socket) => socket.destroy()).catch(takenOrNot)
-    : takeTurnOnMacOs(name)
-  if (turn === 'taken') return undefined
+    : lockStartOnMacOs(name)
+  if (startLock === 'taken') return undefined
   try {
     return keyOfHost(directory, invitation) === undefined ? { own: await start(invitation) } : undefined
   } catch (error) {
@@ -159,7 +159,7 @@ async function startAlone<Node>(
     if (isTaken && keyOfHost(directory, invitation) !== undefined) return undefined
     throw error
   } finally {
-    turn?.close()
+    startLock?.close()
   }
 }
 

@@ -78,10 +78,10 @@ export class MemoryMessage {
   count: RateCount | undefined
 
   /**
-   * The turn that the message's key had when a consumer took the message, and the deliveries that were left in this
-   * turn.
+   * The rank that the message's key had when a consumer took the message, and the deliveries that were left in this
+   * round.
    */
-  turn = 0
+  rank = 0
   left = 0
 
   constructor(number: number, { message, dueAt, expiresAt, shard }: Incoming, sentAt: WallMillis) {

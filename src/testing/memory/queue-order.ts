@@ -7,7 +7,7 @@ import type { MemoryMessage } from './message.ts'
 
 const PRIORITIES = 10
 /** How often the lowest waiting priority gets a delivery: every 64th. */
-const LOWEST_TURN = 64
+const LOWEST_EVERY = 64
 
 interface Lane {
   readonly name: string
@@ -21,7 +21,7 @@ interface Lane {
   /** Whether the lane had a message to deliver just before a consumer settled or returned one of its messages. */
   wasReady: boolean
   /** The place of this lane among those of the same priority; 0 until it gets one. */
-  turn: number
+  rank: number
   /** How many deliveries this lane has left before the next lane comes. */
   left: number
 }
@@ -36,7 +36,7 @@ export class MemoryOrder {
   readonly #rates: RateLimits
   #held = 0
   #deliveries = 0
-  #lastTurn = 0
+  #lastRank = 0
   /** When the rate limit admits the next message, if only rate limits prevented the last `take`. */
   opensAt: Millis = Number.POSITIVE_INFINITY
 
@@ -56,7 +56,7 @@ export class MemoryOrder {
    * its key waits.
    *
    * @param returns whether a consumer gives the message back, right after `unhold`. The message's key, or the message
-   * itself if it has none, then gets its earlier turn back.
+   * itself if it has none, then gets its earlier rank back.
    */
   add(message: MemoryMessage, now: Millis, returns = false): void {
     const lane = this.#lane(message)
@@ -110,11 +110,11 @@ export class MemoryOrder {
     this.#refreshLane(this.#lane(message), now)
   }
 
-  #giveBack(lane: Lane, { turn, left }: MemoryMessage): void {
+  #giveBack(lane: Lane, { rank, left }: MemoryMessage): void {
     lane.left = left
     if (lane.wasReady) return
     this.#place(lane, NOT_READY)
-    lane.turn = turn
+    lane.rank = rank
   }
 
   #refreshLane(lane: Lane, now: Millis): void {
@@ -126,7 +126,7 @@ export class MemoryOrder {
   }
 
   #next(now: Millis): MemoryMessage | undefined {
-    const fromLowest = (this.#deliveries + 1) % LOWEST_TURN === 0
+    const fromLowest = (this.#deliveries + 1) % LOWEST_EVERY === 0
     for (let step = 0; step < PRIORITIES; step++) {
       for (const lane of this.#ready[fromLowest ? step : PRIORITIES - 1 - step] ?? []) {
         const message = this.#takeFrom(lane, now)
@@ -143,12 +143,12 @@ export class MemoryOrder {
     if (open > now) this.opensAt = Math.min(this.opensAt, open)
     if (open > now) return undefined
     lane.messages.shift()
-    message.turn = lane.turn
+    message.rank = lane.rank
     message.left = lane.left
     lane.held += 1
     lane.left = (lane.left > 0 ? lane.left : this.#weightOf(message.key)) - 1
     this.#place(lane, NOT_READY)
-    if (lane.left > 0) lane.turn = message.turn
+    if (lane.left > 0) lane.rank = message.rank
     this.refresh(message, now)
     return message
   }
@@ -158,10 +158,10 @@ export class MemoryOrder {
     this.#ready[lane.readiness]?.delete(lane)
     lane.readiness = readiness
     const others = this.#ready[readiness]
-    if (others === undefined) lane.turn = 0
-    else if (lane.turn > 0) this.#ready[readiness] = new Set([...others, lane].sort((a, b) => a.turn - b.turn))
+    if (others === undefined) lane.rank = 0
+    else if (lane.rank > 0) this.#ready[readiness] = new Set([...others, lane].sort((a, b) => a.rank - b.rank))
     else {
-      lane.turn = ++this.#lastTurn
+      lane.rank = ++this.#lastRank
       others.add(lane)
     }
   }
@@ -179,7 +179,7 @@ export class MemoryOrder {
     const name = message.key === '' ? `#${message.number}` : `=${message.key}`
     const known = this.#lanes.get(name)
     if (known !== undefined) return known
-    const lane: Lane = { name, messages: [], held: 0, readiness: NOT_READY, wasReady: false, turn: 0, left: 0 }
+    const lane: Lane = { name, messages: [], held: 0, readiness: NOT_READY, wasReady: false, rank: 0, left: 0 }
     this.#lanes.set(name, lane)
     return lane
   }

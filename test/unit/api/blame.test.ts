@@ -160,7 +160,7 @@ test('`slowDown` of a suspect also holds the suspects of its key that wait in th
   expect(begun).toHaveLength(5)
 })
 
-test('a suspect that waits for a free handler keeps no turn, and is not begun beside another one', async () => {
+test('a suspect that waits for a free handler keeps no permit, and is not begun beside another one', async () => {
   const slow = defineQueue<string>('slow', { maxAttempts: 1, lease: 1000 })
   const quick = defineQueue<string>('quick', { maxAttempts: 1, lease: 2000 })
   // The second crash comes when the leases of the first one have ended.

@@ -52,7 +52,7 @@ interface Answer {
 }
 
 export interface Asker {
-  /** How often it asks. It may get its turn a little earlier, to share a poll. */
+  /** How often it asks. It may ask a little earlier, to share a poll. */
   readonly everyMs: () => Millis
   inquire(sentAt: Millis): Inquiry
 }
@@ -61,7 +61,7 @@ export class PostgresPoll {
   /** Names this program in the tables. */
   readonly program: bigint = newId()
   readonly #database: Database
-  /** Each asker with the time of its last turn. */
+  /** Each asker with the time of its last poll. */
   readonly #askers = new Map<Asker, Millis>()
   readonly #wakeup = new Wakeup()
   #everyMs: Millis = ROUND_MS

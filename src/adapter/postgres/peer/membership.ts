@@ -45,6 +45,7 @@ export interface Joining {
 interface Parcel {
   /** Null if the others have removed this member. Its own id says that it must collect its parcels. */
   readonly sender: bigint | null
+  /** The number of the batch in which its sender has posted it. */
   readonly turn: bigint
   readonly bytes: Uint8Array | null
 }
@@ -54,11 +55,11 @@ class MemberSession {
   readonly id: bigint
   /** The other members, by the ids of their sessions. */
   readonly peers = new Map<bigint, PostgresPeer>()
-  /** The last turn of each sender that this member has read, and that the server may still have. */
+  /** The last batch of each sender that this member has read, and that the server may still have. */
   readonly read = new Map<bigint, bigint>()
-  /** The parcels of the present turn by their receivers, until the server has confirmed them. */
+  /** The parcels of the present batch by their receivers, until the server has confirmed them. */
   readonly posting = new Map<bigint, Uint8Array>()
-  turn = 0
+  batch = 0
   hasJoined = false
   renewedAt: Millis = Number.NEGATIVE_INFINITY
   /** Undefined if the renewer does not extend this session. */
@@ -68,14 +69,14 @@ class MemberSession {
     this.id = id
   }
 
-  /** Begins the next turn, if the last one is confirmed and messages wait. Returns false if the last one is repeated. */
+  /** Begins the next batch, if the last one is confirmed and messages wait. Returns false if the last one is repeated. */
   pack(): boolean {
     if (this.posting.size > 0) return false
     for (const [id, peer] of this.peers) {
       const parcel = peer.takeParcel()
       if (parcel !== undefined) this.posting.set(id, parcel)
     }
-    if (this.posting.size > 0) this.turn++
+    if (this.posting.size > 0) this.batch++
     return true
   }
 
@@ -88,8 +89,8 @@ class MemberSession {
 
   /** The last arguments of the SQL function `exchange`. */
   get values(): Values {
-    const { read, turn, posting } = this
-    const posted = [turn, numbersArray([...posting.keys()]), bytesArray([...posting.values()])]
+    const { read, batch, posting } = this
+    const posted = [batch, numbersArray([...posting.keys()]), bytesArray([...posting.values()])]
     return [numbersArray([...read.keys()]), numbersArray([...read.values()]), ...posted]
   }
 }
@@ -187,7 +188,7 @@ export class PostgresMembership implements Membership {
         failingSince ??= clock.now()
         if (clock.now() - failingSince >= SILENCE_MS && (session.hasJoined || this.#hasLeft)) return
         await pauseUnlessAborted(REAL_TIME, withJitter(RETRY_DELAY_MS, random), calls.closing)
-        // Messages that wait behind a repeated turn need another statement.
+        // Messages that wait behind a repeated batch need another statement.
         wakeup.wake()
       }
     }
@@ -216,12 +217,12 @@ export class PostgresMembership implements Membership {
     return true
   }
 
-  #receive(session: MemberSession, { sender, turn, bytes }: Parcel): void {
+  #receive(session: MemberSession, { sender, turn: batch, bytes }: Parcel): void {
     if (sender === null) return
     const { handler } = this.#joining
-    session.read.set(sender, turn)
+    session.read.set(sender, batch)
     if (bytes === null) this.#lose(session, sender)
-    else if (turn > 0n) session.peers.get(sender)?.unpack(bytes, handler)
+    else if (batch > 0n) session.peers.get(sender)?.unpack(bytes, handler)
     else {
       const peer = new PostgresPeer(bytes, () => this.#wakeup?.wake())
       session.peers.set(sender, peer)

@@ -1,12 +1,12 @@
-/** Contains the SQL that gives messages their turns, and delivers them. */
+/** Contains the SQL that gives messages their ranks (the column `turn`), and delivers them. */
 
 import { isShard, LONGEST_MS } from './locks.ts'
 import { NEVER } from './queues.ts'
 import { PLANNED, PLPGSQL, withIds } from './sql.ts'
 import { LOSSES } from './tending.ts'
 
-/** Turns from this number on are provisional: a visit of the message replaces them. */
-export const LAST_TURNS: bigint = 2n ** 62n
+/** Ranks from this number on are provisional: a visit of the message replaces them. */
+export const LAST_RANKS: bigint = 2n ** 62n
 const MOST_TAKEN_BYTES = 16 * 1024 * 1024
 const BEHIND = `SELECT id, priority, coalesce(place, id) AS place FROM @.messages m
         WHERE queue = in_queue AND m.key = g.key AND state = 'behind'`
@@ -90,7 +90,7 @@ BEGIN
       head.turn := NULL; head.turns_left := 0;
     END IF;
     UPDATE @.messages SET state = 'ready', turn = CASE
-      WHEN head.turn < ${LAST_TURNS} THEN head.turn ELSE greatest(turn, coalesce(head.number, nextval('@.numbers')))
+      WHEN head.turn < ${LAST_RANKS} THEN head.turn ELSE greatest(turn, coalesce(head.number, nextval('@.numbers')))
     END, turns_left = CASE
       WHEN head.turns_left > 0 THEN head.turns_left - 1
       WHEN rules.weights::text = '{}' THEN 0
@@ -120,7 +120,7 @@ BEGIN
       UPDATE @.messages SET state = own.state, turn = nextval('@.numbers'), due_at = least(due_at, moment)
       WHERE queue = in_queue AND id = each;
       IF own.state = 'behind' THEN back := back || own.key; END IF;
-    ELSIF own.turn >= ${LAST_TURNS} THEN
+    ELSIF own.turn >= ${LAST_RANKS} THEN
       UPDATE @.messages SET turn = nextval('@.numbers') WHERE queue = in_queue AND id = each;
     END IF;
   END LOOP;

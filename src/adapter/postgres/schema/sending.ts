@@ -1,7 +1,7 @@
 /** Contains the SQL that sends messages. */
 
 import { KEY_LIMIT_BYTES, TTL_LIMIT_MS } from '../../../base/limit.ts'
-import { LAST_TURNS } from './delivery.ts'
+import { LAST_RANKS } from './delivery.ts'
 import { liveOfKey, TAKES_ROOM } from './queues.ts'
 import { among, PLANNED, PLPGSQL } from './sql.ts'
 
@@ -153,7 +153,7 @@ BEGIN
   INSERT INTO @.messages (queue, id, key, long_key, payload, headers, priority, state, sent_at, due_at, expires_at,
     deduplication, long_deduplication, turn)
   SELECT in_queue, numbers[n], @.short(keys[n]), @.long(keys[n]), payloads[n], headers[n]::json, priorities[n], states[n],
-    moment, dues[n], moment + ttls[n], @.short(ids[n]), @.long(ids[n]), numbers[n] + is_late::int * ${LAST_TURNS}
+    moment, dues[n], moment + ttls[n], @.short(ids[n]), @.long(ids[n]), numbers[n] + is_late::int * ${LAST_RANKS}
   FROM generate_series(1, wanted::int) n WHERE numbers[n] IS NOT NULL;
   IF has_visits OR is_late THEN
     INSERT INTO @.visits (queue, at, id, key, number)

@@ -91,7 +91,7 @@ export class AdapterGroupMember {
       this.#starts = await this.#options.starts(signal)
     while (!signal.aborted) {
       const from = performance.now()
-      const state = await this.#change((present) => this.#turn(present))
+      const state = await this.#change((present) => this.#renewed(present))
       if (state === undefined || signal.aborted) return
       this.#group = state.id
       this.#denials.admitted()
@@ -102,7 +102,7 @@ export class AdapterGroupMember {
     }
   }
 
-  /** Waits for the next turn. If the store renews members, that is only when something must change. */
+  /** Waits for the next round. If the store renews members, that is only when something must change. */
   async #rest(keepMs: Millis): Promise<void> {
     const { store, wallTime } = this.#options
     const { signal } = this.#ending
@@ -176,7 +176,7 @@ export class AdapterGroupMember {
   }
 
   /** Renews this member, removes silent ones, and moves partitions. */
-  #turn(present: GroupState | undefined): GroupState {
+  #renewed(present: GroupState | undefined): GroupState {
     const { topic, group, keepMs, wallTime } = this.#options
     const now = wallTime()
     const isNew = this.#group === undefined && isExpired(present, now)

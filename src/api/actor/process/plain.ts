@@ -123,7 +123,7 @@ class PlainProcess extends Process {
     else super.deliver(envelope)
   }
 
-  turn(): void {
+  runSlice(): void {
     this.phase = 'busy'
     if (!this.#hasBegun) {
       this.#hasBegun = true
@@ -174,8 +174,8 @@ class PlainProcess extends Process {
       this.#wait(receiver)
       if (timeout === Number.POSITIVE_INFINITY || this.#receiver !== receiver) return
       receiver.timer = atDeadline(this.world, this.world.clock.now() + timeout, () => {
-        // A message may have come in time, while other processes had their turns.
-        if (this.phase === 'scheduled') this.turn()
+        // A message may have come in time, while other processes had their time slices.
+        if (this.phase === 'scheduled') this.runSlice()
         if (this.#receiver !== receiver) return
         this.#settle(receiver)
         rejectForCaller(

@@ -145,7 +145,7 @@ export abstract class Process implements Target {
   abstract started(): void
 
   /** Handles some messages, then returns. If it leaves messages, it schedules itself again. */
-  abstract turn(): void
+  abstract runSlice(): void
 
   /** Ends the open work of the subclass, such as calls without a reply. */
   protected abstract release(reason: ExitReason): void

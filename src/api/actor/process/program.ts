@@ -1,4 +1,4 @@
-/** The processes of one program: their turns, names and ends. */
+/** The processes of one program: their scheduling, names and ends. */
 
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
@@ -20,7 +20,7 @@ import type { Target } from './target.ts'
 /** How long processes run before the event loop gets a turn for input and timers. */
 const TURN_MS: Millis = 4
 /**
- * The most turns of processes and messages between two looks at the clock. The first looks in a turn of the event loop
+ * The most slices of processes and messages between two looks at the clock. The first looks in a turn of the event loop
  * come sooner, so that slow handlers are noticed at once.
  */
 const STEPS_PER_LOOK = 32
@@ -83,7 +83,7 @@ export interface ProgramPorts {
 }
 
 /**
- * Gives turns to the processes that have messages, in the order in which they became ready. Handlers run outside of the
+ * Gives time slices to the processes that have messages, in the order in which they became ready. Handlers run outside of the
  * caller's stack, and the event loop gets a turn every few milliseconds however many messages wait.
  */
 export class Program implements Home {
@@ -107,7 +107,7 @@ export class Program implements Home {
   #ready: Process[] = []
   /** The position in `#ready` of the process that runs next. */
   #next = 0
-  /** How many turns of processes and messages this turn of the event loop has had. */
+  /** How many slices of processes and messages this turn of the event loop has had. */
   #steps = 0
   /** The value of `#steps` from which on the clock is read again. */
   #nextLook = 0
@@ -346,7 +346,7 @@ export class Program implements Home {
       this.#next++
       if (!process.hasEnded) {
         this.#context.current = process
-        detached(this.scheduler, this.#turn)
+        detached(this.scheduler, this.#runSlice)
         this.#context.current = undefined
       }
       // `#continue` goes on in the next turn of the event loop.
@@ -357,8 +357,8 @@ export class Program implements Home {
     this.#isAwake = false
   }
 
-  /** Each turn has an async context of its own, so that `enterWith` in a handler does not reach later ones. */
-  readonly #turn = (): void => this.#ready[this.#next - 1]?.turn()
+  /** Each slice has an async context of its own, so that `enterWith` in a handler does not reach later ones. */
+  readonly #runSlice = (): void => this.#ready[this.#next - 1]?.runSlice()
 
   readonly #continue = (): void => {
     this.#turnBegan = undefined

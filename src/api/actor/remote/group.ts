@@ -76,7 +76,7 @@ export class GroupMembers {
   /** The actors that this program has added, with the number of their memberships. */
   readonly targets: Map<Target, number> = new Map()
   readonly watchers: Set<(change: GroupChange) => void> = new Set()
-  #turn = 0
+  #cursor = 0
 
   get isUnused(): boolean {
     return this.own.size === 0 && this.others.size === 0 && this.watchers.size === 0
@@ -90,8 +90,8 @@ export class GroupMembers {
   pick(): ActorRef | undefined {
     const near = [...this.own.values()]
     const candidates = near.length > 0 ? near : this.list()
-    this.#turn++
-    return candidates[this.#turn % candidates.length]?.actor
+    this.#cursor++
+    return candidates[this.#cursor % candidates.length]?.actor
   }
 
   /** Adds a membership, or replaces an older version of it. */

@@ -30,7 +30,7 @@ export interface Behaviour {
 }
 
 /** After how many messages in a row an actor lets other processes run. */
-const MESSAGES_A_TURN = 128
+const MESSAGES_A_SLICE = 128
 
 const NOTHING: readonly unknown[] = Object.freeze([])
 const NOBODY: Caller = Object.freeze({ isWaiting: false, reply: () => {}, reject: () => {} })
@@ -76,11 +76,11 @@ export class Server extends Process implements Running {
     else this.#rest()
   }
 
-  turn(): void {
+  runSlice(): void {
     this.phase = 'busy'
     this.#idleTimer?.cancel()
     const { world } = this
-    for (let left = MESSAGES_A_TURN; left > 0; left--) {
+    for (let left = MESSAGES_A_SLICE; left > 0; left--) {
       const step = this.#steps?.shift()
       if (step !== undefined) {
         if (!this.#handleApart(step)) return
@@ -94,7 +94,7 @@ export class Server extends Process implements Running {
         return
       }
       this.#idleMs = undefined
-      if (!(left === MESSAGES_A_TURN ? this.#handle(envelope) : this.#handleApart(envelope))) return
+      if (!(left === MESSAGES_A_SLICE ? this.#handle(envelope) : this.#handleApart(envelope))) return
       if (this.mailbox.count > 0 && world.mustYield()) break
     }
     this.schedule()
@@ -216,7 +216,7 @@ export class Server extends Process implements Running {
     }
   }
 
-  /** Handles a message in an async context of its own, because an earlier handler may have changed that of the turn. */
+  /** Handles a message in an async context of its own, because an earlier handler may have changed that of the slice. */
   #handleApart(envelope: Envelope): boolean {
     return detached(this.world.scheduler, () => this.#handle(envelope))
   }

@@ -86,15 +86,15 @@ export class IsolatedProcess extends Process {
 
   /** Passes a message on at once, which copies it before its sender can change it. */
   override schedule(): void {
-    this.turn()
+    this.runSlice()
   }
 
   started(): void {
-    this.turn()
+    this.runSlice()
   }
 
   /** Does nothing after the start. Messages wait here only while the thread starts, and then in the thread. */
-  turn(): void {
+  runSlice(): void {
     this.phase = 'idle'
     for (let envelope = this.mailbox.shift(); envelope !== undefined; envelope = this.mailbox.shift())
       this.#forward(envelope)

@@ -133,8 +133,8 @@ export async function once<Result>(
   const map = new MapHandle(results, parts)
   const known = await retryOutages(parts, options, (call) => map.get(name, call))
   if (known !== undefined) return known.value.result as Result
-  const turn = acquireLock(parts, `troupe/once/${name}`, { ...options, timeout })
-  const done = useHeld(turn, async () => {
+  const lock = acquireLock(parts, `troupe/once/${name}`, { ...options, timeout })
+  const done = useHeld(lock, async () => {
     const earlier = await retryOutages(parts, {}, (call) => map.get(name, call))
     return earlier === undefined ? keep(parts, map, name, await task()) : (earlier.value.result as Result)
   })

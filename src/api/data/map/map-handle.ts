@@ -190,7 +190,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     try {
       checkKeyOf(this.name, key)
       const options = checkedWrite('map.set', given)
-      return this.#trimming(this.#inTurn(key, this.#bytesOf(key, value), this.#timed(options)))
+      return this.#trimming(this.#inOrder(key, this.#bytesOf(key, value), this.#timed(options)))
     } catch (error) {
       return Promise.reject(error)
     }
@@ -206,7 +206,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     try {
       checkKeyOf(this.name, key)
       const options = checkedWrite('map.delete', given)
-      return this.#inTurn(key, undefined, options)
+      return this.#inOrder(key, undefined, options)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -274,7 +274,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   async setMany(entries: Iterable<readonly [string, Input]>, given: ManyWriteOptions = NO_OPTIONS): Promise<Written[]> {
     const options = this.#timed(checkedWrite('map.setMany', given))
     const write = (key: string, value: Encoded): Promise<Written> =>
-      this.#inTurn(key, value, options) as Promise<Written>
+      this.#inOrder(key, value, options) as Promise<Written>
     return this.#trimming(setMany(this.name, entries, (key, value) => this.#bytesOf(key, value), write))
   }
 
@@ -437,7 +437,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   }
 
   /** Writes a key once its value is checked, and after the earlier writes of the key. */
-  #inTurn(
+  #inOrder(
     key: string,
     value: Uint8Array | Promise<Uint8Array | undefined> | undefined,
     options: AnyWriteOptions,

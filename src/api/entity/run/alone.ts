@@ -3,7 +3,7 @@
 import type { TimePorts } from '../../../base/time.ts'
 import { waitAtMost } from '../../data/waiting.ts'
 import type { MessageParts } from '../../message/parts.ts'
-import type { Turn } from '../../message/solitude.ts'
+import type { Permit } from '../../message/solitude.ts'
 import type { Suspicion } from './request.ts'
 
 /** The call waits for half of its remaining time at most. Then it runs beside others, and no crash counts against it. */
@@ -13,13 +13,14 @@ export async function alone(
   work: () => unknown,
 ): Promise<void> {
   const half = (): number => Math.max(0, suspicion.deadline - parts.clock.now()) / 2
-  const turn = await new Promise<Turn>((resolve) => {
+  const permit = await new Promise<Permit>((resolve) => {
     const asked = parts.solitude.ask(0, () => resolve(asked), half())
   })
   try {
-    if (turn.isAlone && suspicion.tell !== undefined) await waitAtMost(parts, Math.min(half(), 1000), suspicion.tell())
+    if (permit.isAlone && suspicion.tell !== undefined)
+      await waitAtMost(parts, Math.min(half(), 1000), suspicion.tell())
     await work()
   } finally {
-    turn.end()
+    permit.end()
   }
 }

@@ -135,7 +135,7 @@ export class Instance implements Before {
       return
     }
     if (!isKnown) {
-      void this.#inTurn(request, () => this.#answer(request))
+      void this.#beginAloneIfSuspect(request, () => this.#answer(request))
       return
     }
     if (this.#isBusy) this.#wait(request)
@@ -171,12 +171,12 @@ export class Instance implements Before {
   async #work(first: Request): Promise<void> {
     this.#isBusy = true
     for (let request: Request | undefined = first; request !== undefined; request = this.#waiting?.shift())
-      if (!request.isOver) await this.#inTurn(request, this.#serve.bind(this, request))
+      if (!request.isOver) await this.#beginAloneIfSuspect(request, this.#serve.bind(this, request))
     this.#isBusy = false
     this.#waiting = undefined
   }
 
-  #inTurn(request: Request, work: () => Served): Served | Promise<void> {
+  #beginAloneIfSuspect(request: Request, work: () => Served): Served | Promise<void> {
     const { suspicion } = request
     if (suspicion === undefined) return this.#begin(request, work)
     return alone(this.#shard.parts, suspicion, () => this.#begin(request, work))

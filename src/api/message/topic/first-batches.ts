@@ -8,7 +8,7 @@ import type { Millis } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { waitAtMost } from '../../data/waiting.ts'
 import type { MessageParts, Working } from '../parts.ts'
-import type { Turn } from '../solitude.ts'
+import type { Permit } from '../solitude.ts'
 import type { TopicBatch } from '../topic.ts'
 
 const MARKS = 'troupe/group/begun'
@@ -35,7 +35,7 @@ export class FirstBatches {
   /** The partitions that have had their pause. */
   readonly #rested = new Set<number>()
   #key: string | undefined
-  #turn: Turn | undefined
+  #permit: Permit | undefined
 
   /** @param signals end the wait before a batch */
   constructor(parts: MessageParts, group: string, signals: readonly (AbortSignal | undefined)[]) {
@@ -79,14 +79,14 @@ export class FirstBatches {
   end(): void {
     const key = this.#key
     this.#key = undefined
-    this.#turn?.end()
+    this.#permit?.end()
     if (key !== undefined) this.ended = this.#maps.delete(MARKS, key, CALL).catch(() => {})
   }
 
   /** Notes that the application has left its loop, perhaps by an error. */
   leave(): void {
     const { clock, scheduler, workers } = this.#parts
-    this.#turn?.end()
+    this.#permit?.end()
     if (this.#key === undefined) return
     const close = async (): Promise<void> => {
       timer.cancel()
@@ -118,7 +118,7 @@ export class FirstBatches {
     }
     if (crashes > 0 && !signal.aborted) {
       const given = new Promise<void>((resolve) => {
-        this.#turn = solitude.ask(crashes - 1, resolve)
+        this.#permit = solitude.ask(crashes - 1, resolve)
       })
       await waitAtMost(this.#parts, PAUSES.longestMs, given, signal)
     }

@@ -33,7 +33,7 @@ import {
   settleReliably,
   tracedEffects,
 } from '../settlement.ts'
-import type { Turn } from '../solitude.ts'
+import type { Permit } from '../solitude.ts'
 import { overrunError } from './attempt-limit.ts'
 import type { BatchContext, HandlerContext } from './handler.ts'
 
@@ -65,8 +65,8 @@ export class HandlerRun implements HandlerContext {
   /** The place among the worker's running handlers. */
   running: Place<HandlerRun> | undefined
   begunAt: Millis = 0
-  /** The turn of a suspect, which lasts until its message is settled. */
-  turn: Turn | undefined
+  /** The permit of a suspect, which lasts until its message is settled. */
+  permit: Permit | undefined
   /** When the lease must be extended. */
   renewAt: Millis
   #leaseMs: Millis

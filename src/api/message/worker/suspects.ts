@@ -3,7 +3,7 @@
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { MessageParts } from '../parts.ts'
 import { postpone } from '../settlement.ts'
-import type { Turn } from '../solitude.ts'
+import type { Permit } from '../solitude.ts'
 import type { HandlerRun } from './handler-run.ts'
 
 /** How long a handler keeps others from beginning. A longer one may hang, which must not stop the worker. */
@@ -28,8 +28,8 @@ export class Suspects {
   waiting: HandlerRun[] = []
   readonly #parts: MessageParts
   readonly #ports: SuspectPorts
-  /** The turn of the first suspect. Only that one is in the program's line, and only while a handler is free. */
-  #turn: Turn | undefined
+  /** The permit of the first suspect. Only that one is in the program's line, and only while a handler is free. */
+  #permit: Permit | undefined
   /** When the latest suspect has begun, or the first one has come. */
   #movedAt: Millis = 0
   /** Since when suspects wait here without a break. */
@@ -51,7 +51,7 @@ export class Suspects {
   serve(): boolean {
     const { clock, scheduler, solitude } = this.#parts
     const now = clock.now()
-    if (this.waiting.length === 0 && this.#turn === undefined && now >= this.#movedAt + QUIET_MS) return false
+    if (this.waiting.length === 0 && this.#permit === undefined && now >= this.#movedAt + QUIET_MS) return false
     const recent = [...this.#ports.running].filter(({ isLost, begunAt }) => !isLost && now < begunAt + QUIET_MS)
     this.waiting = this.waiting.filter(({ isLost }) => !isLost)
     const [next] = this.waiting
@@ -59,11 +59,11 @@ export class Suspects {
     if (next === undefined) this.takeAll()
     else if (now >= this.#since + SHIFT_MS) this.#postponeAll(SHIFT_MS)
     else if (this.#ports.hasRoom()) {
-      this.#turn ??= solitude.ask(next.attempt - 1, this.#ports.wake)
-      if (!this.#turn.isGiven && now >= Math.min(this.#movedAt, solitude.since) + QUIET_MS) this.#postponeAll()
-      else if (this.#turn.isGiven && recent.length === 0) return this.#begin(next, now)
+      this.#permit ??= solitude.ask(next.attempt - 1, this.#ports.wake)
+      if (!this.#permit.isGiven && now >= Math.min(this.#movedAt, solitude.since) + QUIET_MS) this.#postponeAll()
+      else if (this.#permit.isGiven && recent.length === 0) return this.#begin(next, now)
     } else if (this.waiting.length > this.#ports.prefetch && now >= this.#movedAt + QUIET_MS) this.#postponeAll()
-    const isQuiet = this.waiting.length > 0 || recent.some(({ turn }) => turn !== undefined)
+    const isQuiet = this.waiting.length > 0 || recent.some(({ permit }) => permit !== undefined)
     if (isQuiet) this.#timer = scheduler.at(now + LOOK_MS, this.#ports.wake)
     return isQuiet
   }
@@ -71,15 +71,15 @@ export class Suspects {
   /** Leaves the line, and returns the suspects that have not begun. */
   takeAll(): HandlerRun[] {
     this.#timer?.cancel()
-    this.#turn?.end()
-    this.#turn = undefined
+    this.#permit?.end()
+    this.#permit = undefined
     return this.waiting.splice(0)
   }
 
   #begin(run: HandlerRun, now: Millis): boolean {
     this.waiting.shift()
-    run.turn = this.#turn
-    this.#turn = undefined
+    run.permit = this.#permit
+    this.#permit = undefined
     this.#movedAt = now
     this.#ports.begin(run)
     return this.serve()

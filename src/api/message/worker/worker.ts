@@ -233,7 +233,7 @@ export class QueueWorker<Value, Input> implements Worker {
     const trailing = trailingOf([...this.#running].filter((run) => !run.isTentative))
     for (const run of this.#running) {
       run.end(this.#ending.signal.reason)
-      run.turn?.end()
+      run.permit?.end()
     }
     this.#idle?.()
     // The handlers of these commits have ended, and would run again if the consumer gave their messages back.
@@ -254,7 +254,7 @@ export class QueueWorker<Value, Input> implements Worker {
     const { program, activity } = this.#parts
     const consumer = (this.#options.consumer ?? program?.name ?? 'worker') + (activity?.suffix ?? '')
     const credit = this.#concurrency * this.#size + this.#prefetch
-    // The messages of workflows only wake runs, which have turns of their own.
+    // The messages of workflows only wake runs, which have permits of their own.
     const isolates = !name.startsWith('troupe/workflow')
     const options = { consumer, credit, begins: true, isolates, draining: this.#intake.signal }
     const consume = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume({ name, rules }, options)
@@ -415,7 +415,7 @@ export class QueueWorker<Value, Input> implements Worker {
 
   #finish(runs: readonly HandlerRun[]): void {
     for (const run of runs) this.#running.remove(run.running)
-    runs[0]?.turn?.end()
+    runs[0]?.permit?.end()
     this.#finished += runs.length
     this.#count(runs)
     if (this.#running.size === 0) this.#idle?.()

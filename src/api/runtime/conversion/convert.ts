@@ -26,7 +26,7 @@ import { knownMap } from '../../data/map/definitions.ts'
 import type { TroupeMap } from '../../data/map/map.ts'
 import { type AnyMapDefinition, openMap } from '../../data/map/open-map.ts'
 import { type ConversionProgress, Copy, replacedMapOf } from './copy.ts'
-import type { SidePorts, Turn } from './side.ts'
+import type { Epoch, SidePorts } from './side.ts'
 
 const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'onProgress', 'stopped', 'cancel'])
 /** How often a transaction is tried that conflicts with a program. */
@@ -118,14 +118,14 @@ class Conversion {
         await this.#bar(run)
         run = await this.#advance(run, {
           phase: 'moved',
-          keys: await this.#fenced(run, (turn) => this.#copy.run(turn)),
+          keys: await this.#fenced(run, (epoch) => this.#copy.run(epoch)),
         })
       }
       if (run.entry.phase === 'moved') return await this.#finish(run)
       await this.#undo(run, 'open')
     } catch (error) {
       // A read of the source fails so if another run has finished.
-      if (isTroupeError(error, 'CONVERTED')) await this.#turnOf(run).confirm()
+      if (isTroupeError(error, 'CONVERTED')) await this.#epochOf(run).confirm()
       throw interrupted(error, run.entry)
     }
     const { code = 'INTERNAL', message } = run.entry.reason ?? {}
@@ -215,7 +215,7 @@ class Conversion {
     await this.#mark('source', 'converted', run)
     await this.#mark('target', 'open', run)
     const replaced = await this.#copy.countReplaced()
-    await this.#turnOf(run).commit(async () => [
+    await this.#epochOf(run).commit(async () => [
       ...(await this.#rewritten('defined', (maps = []) => renamed(maps, from, to))),
       // The name must not go on meaning the source.
       ...(await this.#rewritten('accepted', (maps) => maps?.filter((map) => !isSameMap(map, from)))),
@@ -246,39 +246,39 @@ class Conversion {
   }
 
   #mark(side: 'source' | 'target', state: MapMark['state'], run: Run): Promise<void> {
-    const mark = (turn: Turn): Promise<void> => this.#copy[side].mark(state, turn, this.#copy.source)
+    const mark = (epoch: Epoch): Promise<void> => this.#copy[side].mark(state, epoch, this.#copy.source)
     const deletesKeys = state === 'converted' && this.#subject[side === 'source' ? 'from' : 'to'].kind !== 'strong'
-    return deletesKeys ? this.#fenced(run, mark) : mark(this.#turnOf(run))
+    return deletesKeys ? this.#fenced(run, mark) : mark(this.#epochOf(run))
   }
 
   /** Does work on a map without a leader: after the last write of each earlier run, and until a later one takes over. */
-  async #fenced<Result>(run: Run, work: (turn: Turn) => Promise<Result>): Promise<Result> {
+  async #fenced<Result>(run: Run, work: (epoch: Epoch) => Promise<Result>): Promise<Result> {
     const { parts, call, from, to } = this.#subject
-    const turn = this.#turnOf(run)
-    if (from.kind === 'strong' && to.kind === 'strong') return work(turn)
+    const epoch = this.#epochOf(run)
+    if (from.kind === 'strong' && to.kind === 'strong') return work(epoch)
     const { eventualMaps } = parts.driver
     // Any member may have the only copy of an eventually consistent write.
     const scope = { ...call, allowsMinority: from.kind !== 'eventual' && to.kind !== 'eventual' }
-    const token = await eventualMaps.warrant?.(shortName(from.name), turn.step, scope)
+    const token = await eventualMaps.warrant?.(shortName(from.name), epoch.step, scope)
     const release = async (): Promise<unknown> => token !== undefined && eventualMaps.release?.(token, scope)
-    // A later run has ended this fencing token only if it began after the fencing token was taken.
-    await turn.confirm().catch(async (error: unknown) => {
+    // A later run has ended this token only if it began after the token was taken.
+    await epoch.confirm().catch(async (error: unknown) => {
       await release().catch(() => {})
       throw error
     })
     // After a failure, writes may be under way. The token then stays, so that the next run ends it on all members.
-    const result = await work({ ...turn, token })
+    const result = await work({ ...epoch, token })
     await release()
     return result
   }
 
-  #turnOf({ revision }: Run): Turn {
+  #epochOf({ revision }: Run): Epoch {
     const { parts, call } = this.#subject
     const place = { map: CATALOGUE, key: this.#key }
     const confirm = async (): Promise<void> => {
       if ((await this.#catalogue.get(this.#key, call))?.revision !== revision) throw takenOver()
     }
-    const commit: Turn['commit'] = async (plan) => {
+    const commit: Epoch['commit'] = async (plan) => {
       for (let attempt = 1; ; attempt++) {
         const effects = [{ type: 'expect', ...place, ifRevision: revision } as const, ...(await plan())]
         try {

@@ -12,7 +12,7 @@ import { ENTITY_PREFIX, isSameMap, type MapIdentity, shortName } from '../../dat
 import { listMaps } from '../../data/map/listing.ts'
 import { decodeRecord } from '../../entity/state/record.ts'
 import { batchesOf, copyKeys } from '../copy/copier.ts'
-import { BATCH_KEYS, type Side, type SidePorts, sideOf, type Turn } from './side.ts'
+import { BATCH_KEYS, type Epoch, type Side, type SidePorts, sideOf } from './side.ts'
 
 const NAME_LIMIT = 128
 
@@ -73,13 +73,13 @@ export class Copy {
   }
 
   /** Resolves with the number of keys, once a whole pass has found each of them in the target. */
-  run(turn: Turn): Promise<number> {
+  run(epoch: Epoch): Promise<number> {
     const hasConditions = this.#to.kind !== 'eventual'
     return copyKeys<ScannedEntry>({
       batches: (phase) => this.#batches(phase),
       write: (batch) =>
-        allEnded(batch.map((entry) => (hasConditions ? this.#create(entry, turn) : this.#settle(entry, turn)))),
-      repair: async (batch) => (await allEnded(batch.map((entry) => this.#settle(entry, turn)))).includes(true),
+        allEnded(batch.map((entry) => (hasConditions ? this.#create(entry, epoch) : this.#settle(entry, epoch)))),
+      repair: async (batch) => (await allEnded(batch.map((entry) => this.#settle(entry, epoch)))).includes(true),
       unsettled: () =>
         new TroupeError('CONFLICT', 'keys still change while they are copied: stop the programs that write them'),
     })
@@ -104,12 +104,12 @@ export class Copy {
   }
 
   /** Saves a read for the usual key, which the target does not have. */
-  async #create(entry: ScannedEntry, turn: Turn): Promise<boolean> {
+  async #create(entry: ScannedEntry, epoch: Epoch): Promise<boolean> {
     try {
-      return await this.#write(entry, 0n, turn)
+      return await this.#write(entry, 0n, epoch)
     } catch (error) {
       if (!isTroupeError(error, 'CONFLICT')) throw error
-      return this.#settle(entry, turn, true)
+      return this.#settle(entry, epoch, true)
     }
   }
 
@@ -119,24 +119,24 @@ export class Copy {
    *
    * @param isFirst whether this run has yet to write the key, so that an equal value may have another expiry
    */
-  async #settle(entry: ScannedEntry, turn: Turn, isFirst = false): Promise<boolean> {
+  async #settle(entry: ScannedEntry, epoch: Epoch, isFirst = false): Promise<boolean> {
     const found = await this.target.read(entry.key)
     if (found !== undefined) {
       // Only the revisions of strong maps follow the clock.
       const isLater = this.#from.kind === this.#to.kind && entry.revision > found.revision
       const lost = { map: replacedMapOf(this.#from), key: entry.key, value: (isLater ? found : entry).value }
       if (!isEqualSpan(spanOf(found.value), spanOf(entry.value)))
-        await turn.commit(async () => [{ type: 'set', ...lost }])
+        await epoch.commit(async () => [{ type: 'set', ...lost }])
       else if (!isFirst) return false
       if (!isLater) return false
     }
-    return this.#write(entry, found?.revision ?? 0n, turn)
+    return this.#write(entry, found?.revision ?? 0n, epoch)
   }
 
-  async #write(entry: ScannedEntry, ifRevision: Revision, turn: Turn): Promise<boolean> {
+  async #write(entry: ScannedEntry, ifRevision: Revision, epoch: Epoch): Promise<boolean> {
     const lifetime = entry.ttl === undefined ? {} : await this.#lifetime(entry.key)
     if (lifetime === undefined) return false
-    await this.target.write({ ...entry, ...lifetime }, ifRevision, turn)
+    await this.target.write({ ...entry, ...lifetime }, ifRevision, epoch)
     return true
   }
 

@@ -29,14 +29,14 @@ interface Copied extends ScannedEntry {
 }
 
 /** The right of one run to write. The engine refuses its writes once another run has taken over. */
-export interface Turn {
+export interface Epoch {
   /** Numbers the marks of strong maps, and the writes to them. */
   readonly step: number
   /** Fences the writes to maps without a leader. Undefined until all nodes run version 0.4.0. */
   readonly token?: string | undefined
   /** Rejects with `FENCED` if another run has taken over. */
   readonly confirm: () => Promise<void>
-  /** Changes keys of other strong maps, in a transaction that depends on the turn. */
+  /** Changes keys of other strong maps, in a transaction that depends on the epoch. */
   commit(plan: () => Promise<readonly TransactionEffect[]>): Promise<void>
 }
 
@@ -49,9 +49,9 @@ export interface Side {
    * Writes a key of the target. Unless the map is eventually consistent, it rejects with `CONFLICT` if the key has
    * another revision, or is present for `0n`.
    */
-  write(entry: Copied, ifRevision: Revision, turn: Turn): Promise<unknown>
+  write(entry: Copied, ifRevision: Revision, epoch: Epoch): Promise<unknown>
   /** Only a strong map bars calls. The others only delete the keys of `source` once they are `converted`. */
-  mark(state: MapMark['state'], turn: Turn, source: Side): Promise<void>
+  mark(state: MapMark['state'], epoch: Epoch, source: Side): Promise<void>
 }
 
 export interface SidePorts {
@@ -111,7 +111,8 @@ function leaderlessSide(ports: SidePorts, identity: MapIdentity): Side {
       return found && stored(found)
     },
     lifetime: (key) => parts.driver.eventualMaps.read(identity.name, key, { ...call, isNewest: true, isDated: true }),
-    write: (entry, ifRevision, { token }) => write(ports, identity.name, entry, { ...call, warrant: token, ifRevision }),
+    write: (entry, ifRevision, { token }) =>
+      write(ports, identity.name, entry, { ...call, warrant: token, ifRevision }),
     mark: async (state, { token, confirm }, source) => {
       if (state !== 'converted') return
       for await (const batch of batchesOf(source.scan(), BATCH_KEYS)) {

@@ -34,7 +34,7 @@ export class ByLabel {
   readonly #search: Search
   readonly #call: CallOptions
   readonly #workflows = new Map<string, WorkflowHandle>()
-  /** The runs that have had their turn, and whether they have changed. */
+  /** The runs that were visited, and whether they have changed. */
   readonly #seen = new Map<string, boolean>()
   /** Later starts are left alone, so that a flood of them cannot keep the call from ending. */
   #until: number | undefined

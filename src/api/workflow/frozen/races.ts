@@ -23,10 +23,10 @@ interface Combinator {
   onError: object
   /** Whether it is known to wait for all members. */
   isAll: boolean
-  /** How many calls the turn had made before it. */
+  /** How many calls the activation had made before it. */
   readonly made: number
   readonly rivals: Set<Call>
-  /** Earlier waits of the turn, which may belong to further async functions in the race, or to listeners. */
+  /** Earlier waits of the activation, which may belong to further async functions in the race, or to listeners. */
   others?: readonly Call[]
 }
 
@@ -52,7 +52,7 @@ export class Races {
   readonly #doubts = new Set<Doubt>()
   /** The waits that stand back, also those that newer ones have replaced. */
   readonly #back = new Set<Call>()
-  /** The answered call and the combinators of this turn. */
+  /** The answered call and the combinators of this activation. */
   #cause: Call | undefined
   #taken: Unread | undefined
   readonly #combinators: Combinator[] = []
@@ -79,11 +79,11 @@ export class Races {
   }
 
   /**
-   * Call this when the code has made all calls of a turn.
+   * Call this when the code has made all calls of an activation.
    *
-   * @param isFormer whether version 0.3.0 has executed the turn, in which no wait stood back
+   * @param isFormer whether version 0.3.0 has executed the activation, in which no wait stood back
    */
-  endTurn(hasCodeEnded: boolean, isFormer: boolean): void {
+  endActivation(hasCodeEnded: boolean, isFormer: boolean): void {
     const { held } = this.#ports
     const cause = this.#cause
     if (cause !== undefined) held.answered(cause, this.#taken, hasCodeEnded || this.#made.length > 0)

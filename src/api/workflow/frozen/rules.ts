@@ -15,13 +15,13 @@ export function frozenRules(version: number, ports: RulePorts): Rules {
 }
 
 /**
- * A wait that has lost a race takes no signal, also if it has lost through its `then`. The latest turn of the code gets a
+ * A wait that has lost a race takes no signal, also if it has lost through its `then`. The latest activation of the code gets a
  * signal first. A wait ends only with its own record.
  */
 class Rules030 implements Rules, FrozenRules {
   readonly frozen: FrozenRules = this
   readonly signals: HeldSignals
-  /** The calls of this turn. */
+  /** The calls of this activation. */
   made: FrozenCall[] = []
   protected readonly ports: RulePorts
   readonly #releases: Releases = new WeakMap()
@@ -60,11 +60,11 @@ class Rules030 implements Rules, FrozenRules {
   }
 
   takerOf(_signal: Signal, _value: unknown, waiting: readonly Call[]): Call | undefined {
-    const latest = waiting.at(-1)?.turn
-    return waiting.find(({ turn }) => turn === latest)
+    const latest = waiting.at(-1)?.activation
+    return waiting.find(({ activation }) => activation === latest)
   }
 
-  endTurn(_record: HistoryRecord, _isOver: boolean): void {
+  endActivation(_record: HistoryRecord, _isOver: boolean): void {
     this.made = []
   }
 
@@ -95,9 +95,9 @@ class Rules040 extends Rules030 {
     this.#races?.answered(call as FrozenCall, call.taken)
   }
 
-  override endTurn(record: HistoryRecord, isOver: boolean): void {
-    this.#races?.endTurn(isOver, record.isFormer)
-    super.endTurn(record, isOver)
+  override endActivation(record: HistoryRecord, isOver: boolean): void {
+    this.#races?.endActivation(isOver, record.isFormer)
+    super.endActivation(record, isOver)
   }
 
   override endsBefore(due: Call, record: HistoryRecord, position: number): boolean {

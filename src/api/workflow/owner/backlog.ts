@@ -18,7 +18,7 @@ const LATE_MS: Millis = 100
 const MOST_TAKEN = 255
 const WINDOW = { least: 16, most: 1000 } as const
 
-/** The messages that a gate has handled ahead of their turn. */
+/** The messages that a gate has handled out of order. */
 export interface Ahead {
   readonly marks: readonly string[]
   /** How many messages of the queue the gate must read to find these and further ones. */

@@ -16,7 +16,7 @@ import { activate } from '../run/activation.ts'
 import { Execution } from '../run/execution.ts'
 import type { RunHost } from '../run/host.ts'
 import { type Asked, answerQuery, isTooNew, offerUpdate } from './questions.ts'
-import { RunTurn } from './run-turn.ts'
+import { RunPermit } from './run-permit.ts'
 
 /** How often a call lets a deadline come first. In a loop of short sleeps, one is always due. */
 const MOST_POSTPONED = 8
@@ -38,7 +38,7 @@ export class Resident {
   readonly #home: Home
   #execution: Execution | undefined
   /** Set while the run is a suspect. */
-  #turn: RunTurn | undefined
+  #permit: RunPermit | undefined
   /** The nonce of the run if this program has started or woken it, so that no other one has begun its next steps. */
   #woken: number | undefined
   /** The latest alarm that has woken the run here. */
@@ -99,17 +99,17 @@ export class Resident {
 
   /** Resolves with undefined when the update is stored; see `offerUpdate`. */
   async update(asked: Asked, caller: Caller): Promise<End | Head | undefined> {
-    let turn = undefined as RunTurn | undefined
+    let permit = undefined as RunPermit | undefined
     const offered = await this.#ask(caller, (draft) => {
-      turn = this.#turn?.hasBegun === false ? this.#turn : undefined
-      if (turn !== undefined) return undefined
+      permit = this.#permit?.hasBegun === false ? this.#permit : undefined
+      if (permit !== undefined) return undefined
       const { length } = draft.records
       const outcome = offerUpdate(this.#home, asked, draft, this.#replay)
       if (draft.records.length > length) this.#activate(draft)
       return outcome
     })
-    if (turn === undefined) return offered
-    await turn.awaited
+    if (permit === undefined) return offered
+    await permit.awaited
     if (this.#isDropped)
       throw new TroupeError('LEASE_LOST', `${this.#home.store.nameOf(this.log.id)} has left this program`)
     return this.update(asked, caller)
@@ -178,7 +178,7 @@ export class Resident {
 
   drop(reason: unknown): void {
     this.#isDropped = true
-    this.#turn?.end()
+    this.#permit?.end()
     this.#execution?.stop(reason)
   }
 
@@ -204,7 +204,7 @@ export class Resident {
   #follow(isAsked: boolean): void {
     const { head, history } = this.log
     const isActive = head !== undefined && !hasEnded(head) && !this.#isDropped
-    if (this.#awaitsTurn(isActive && head.state === 'running' && history.recoveries >= SUSPECT_LOSSES)) return
+    if (this.#awaitsPermit(isActive && head.state === 'running' && history.recoveries >= SUSPECT_LOSSES)) return
     if (this.isLive && (!isActive || this.#execution?.history !== history))
       this.#execution?.stop(this.#execution.isIdle ? undefined : hasEndedError(this.#home.store.nameOf(this.log.id)))
     if (isAsked && head !== undefined && isTooNew(this.#home, head)) this.#home.yieldToNewer()
@@ -213,13 +213,13 @@ export class Resident {
       this.#execute(head)
   }
 
-  #awaitsTurn(isSuspect: boolean): boolean {
+  #awaitsPermit(isSuspect: boolean): boolean {
     if (!isSuspect) {
-      this.#turn?.end()
-      this.#turn = undefined
+      this.#permit?.end()
+      this.#permit = undefined
     } else if (this.#execution === undefined)
-      this.#turn ??= new RunTurn(this.#home, this.log, this.#isRecorded, () => this.#changed())
-    return this.#turn?.hasBegun === false
+      this.#permit ??= new RunPermit(this.#home, this.log, this.#isRecorded, () => this.#changed())
+    return this.#permit?.hasBegun === false
   }
 
   #needsCode({ state }: Head): boolean {

@@ -72,7 +72,7 @@ export interface Calls extends RacePorts {
   /** Returns the run's next random number. */
   draw(): number
   /** Returns whether the code may use its run now. Code that uses it at a wrong time is paused. */
-  isInTurn(method: string, scope: Scope): boolean
+  isInActivation(method: string, scope: Scope): boolean
   call(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown>
   /** Returns the default id of the next child of this workflow. A fork has the children of its origin. */
   nextChild(workflow: string): { readonly id: string; readonly isAdopted: boolean }
@@ -154,7 +154,7 @@ export class RunAccess implements WorkflowRun {
       refuseUnknownOptions('run.handle', options, kind === 'update' ? HANDLE_OPTIONS : new Set())
       const { validate } = options
       if (validate !== undefined) checkFunction('validate', validate)
-      if (this.#isInTurn('handle')) this.#calls.requests.set(kind, name, { input, answer, validate })
+      if (this.#isInActivation('handle')) this.#calls.requests.set(kind, name, { input, answer, validate })
     }
   }
 
@@ -209,7 +209,7 @@ export class RunAccess implements WorkflowRun {
   get label(): WorkflowRun['label'] {
     return (labels) => {
       const changes = checkedLabels(labels)
-      if (this.#isInTurn('label')) for (const [name, value] of changes) this.#calls.labels.set(name, value)
+      if (this.#isInActivation('label')) for (const [name, value] of changes) this.#calls.labels.set(name, value)
     }
   }
 
@@ -243,12 +243,12 @@ export class RunAccess implements WorkflowRun {
 
   /** A replay skips the steps, so a number that a step draws would be drawn twice. */
   #draw(method: string): number {
-    this.#isInTurn(method)
+    this.#isInActivation(method)
     return this.#calls.draw()
   }
 
-  #isInTurn(method: string): boolean {
-    return this.#calls.isInTurn(method, this.#scope)
+  #isInActivation(method: string): boolean {
+    return this.#calls.isInActivation(method, this.#scope)
   }
 
   #call(kind: CallKind, name: string, details: CallDetails): Promise<never> {
@@ -277,7 +277,7 @@ export class RunAccess implements WorkflowRun {
       settle?.(outcome())
       settle = undefined
     }
-    if (this.#isInTurn('scope')) {
+    if (this.#isInActivation('scope')) {
       calls.protect(scope, isUncancellable)
       const working = (async () => part(new RunAccess(calls, scope)))()
       const ended = (): void => end(() => working)
@@ -285,7 +285,9 @@ export class RunAccess implements WorkflowRun {
     }
     // The code may await the scope later, or never.
     result.catch(() => {})
-    return Object.assign(result, { cancel: () => void (this.#isInTurn('scope') && end(() => calls.cancel(scope))) })
+    return Object.assign(result, {
+      cancel: () => void (this.#isInActivation('scope') && end(() => calls.cancel(scope))),
+    })
   }
 
   #start(
@@ -315,7 +317,7 @@ export class RunAccess implements WorkflowRun {
     return Object.assign(calls.call('child', definition.name, scope, { child }) as Promise<never>, {
       id,
       signal: (name: string, value?: unknown) => this.#send(definition, id, name, value),
-      cancel: () => void (this.#isInTurn('child') && calls.mark(scope, 'a child')),
+      cancel: () => void (this.#isInActivation('child') && calls.mark(scope, 'a child')),
     })
   }
 

@@ -28,7 +28,7 @@ export interface Combinator {
   members: Member[]
   /** The places of the members that have not resolved. */
   readonly pending: Set<number>
-  /** The combinator that the same turn has made before this one. */
+  /** The combinator that the same activation has made before this one. */
   last: Combinator | undefined
   /** Whether it needs none of its members any more. */
   isSettled?: true

@@ -85,7 +85,7 @@ export class Call {
   /** The time of the run when the code made the call. */
   began: WallMillis = 0
   /** How often the code had been continued by then. */
-  turn = 0
+  activation = 0
   /** When the wait ends, when the next attempt may begin, or when a cancelled child needs the next look. */
   until: WallMillis = 0
   /** How many attempts have failed. */

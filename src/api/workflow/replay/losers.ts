@@ -15,7 +15,7 @@ type Wait = Call & { readonly promise: Awaitable }
 
 export class Losers implements Rules, Watcher {
   readonly #ports: RulePorts
-  /** The combinators that this turn has made, and those whose last member it has resolved. */
+  /** The combinators that this activation has made, and those whose last member it has resolved. */
   readonly #made: Combinator[] = []
   readonly #completed: Combinator[] = []
   /** Each `Promise.all` that another one may yet replace, by the names of its signals. */
@@ -113,8 +113,8 @@ export class Losers implements Rules, Watcher {
     return Promise.all([...alls].map((all) => this.#look(all)))
   }
 
-  endTurn(_record: HistoryRecord, isOver: boolean): void {
-    // Only a listener of a `Promise.all` can have let the code go on in the turn that has completed it.
+  endActivation(_record: HistoryRecord, isOver: boolean): void {
+    // Only a listener of a `Promise.all` can have let the code go on in the activation that has completed it.
     const read = this.#completed.splice(0).filter(({ hasLost }) => hasLost !== true || this.#hasCalled || isOver)
     for (const wait of read.flatMap(signalsOf)) this.#holding.delete(wait)
     this.#hasCalled = false
@@ -133,7 +133,7 @@ export class Losers implements Rules, Watcher {
     for (const { promise } of combinator.members)
       if (promise.listeners === 0 && promise.source?.promise !== promise)
         (promise.source as Wait).promise.isOutrun = true
-    // JavaScript hides the other members of a race. So each `Promise.all` since the turn's last race counts as a member.
+    // JavaScript hides the other members of a race. So each `Promise.all` since the activation's last race counts as a member.
     for (let other = combinator.last; other !== undefined; other = other.last) {
       if (branchOf(other) !== branchOf(combinator)) continue
       if (isRace(other)) break

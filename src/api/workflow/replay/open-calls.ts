@@ -17,8 +17,8 @@ export class OpenCalls {
   readonly conditions: Set<Call> = new Set()
   /** The keys of the waits whose stored deadlines the replay has passed. */
   readonly announced: Set<string> = new Set()
-  /** How often the code was continued. */
-  turn = 0
+  /** How often the code was continued. In each such *activation*, it runs until it waits again. */
+  activation = 0
   /** The waits that have lost a race. They are open again if the code awaits them again. */
   readonly #losers = new Map<string, Call>()
   readonly #counts = new Map<string, number>()
@@ -131,7 +131,7 @@ export class OpenCalls {
   }
 
   #open(call: Call): void {
-    call.turn = this.turn
+    call.activation = this.activation
     this.open.set(call.key, call)
     if (call.isWait) this.#time(call)
     if (call.kind === 'signal') this.inbox.wait(call)

@@ -111,8 +111,8 @@ export class Replay implements Calls {
   /** The uncancellable scopes under way. They may make calls after a failure of the code. */
   readonly #protected = new Set<Scope>()
   #state: State = { name: 'queued' }
-  /** The code may use its run only in a turn. It is `reading` in a query, a validator or a condition. */
-  #activity: 'idle' | 'turn' | 'reading' = 'idle'
+  /** The code may use its run only in an activation. It is `reading` in a query, a validator or a condition. */
+  #activity: 'idle' | 'activation' | 'reading' = 'idle'
   /** The steps that the code has got, and their size. Each replay counts the same. */
   readonly #length = { steps: 0, bytes: 0 }
   #random: SeededRandom | undefined
@@ -198,20 +198,20 @@ export class Replay implements Calls {
     if (due === undefined && record.type !== 'signal') this.#count(record)
     if (isInert(record)) return
     this.now = Math.max(this.now, record.at)
-    // This precedes the turn, whose microtasks must keep their order in each replay.
+    // This precedes the activation, whose microtasks must keep their order in each replay.
     for (const call of this.#failingCalls(record, due)) await call.noteCallers()
     const large = due === undefined && record.type === 'done' && record.large
     const whole = large ? { ...record, value: await this.load(large) } : record
-    this.#activity = 'turn'
+    this.#activity = 'activation'
     if (due === undefined) this.#take(whole)
     else this.#expire(due)
     // One signal at a time, so that it can decide a race before the next one finds its call.
     do {
-      this.calls.turn++
+      this.calls.activation++
       await this.#ports.settled()
       const looking = this.rules.look?.()
       if (looking !== undefined) await looking
-      this.rules.endTurn(record, this.hasCodeEnded && this.#protected.size === 0)
+      this.rules.endActivation(record, this.hasCodeEnded && this.#protected.size === 0)
     } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.rules.frozen?.revive())
     // A loop of waits that are over at once must not keep the record from the code.
     if (due === undefined) this.calls.time()
@@ -247,7 +247,7 @@ export class Replay implements Calls {
   }
 
   refusal(method: string, scope: Scope): Promise<never> | undefined {
-    if (!this.isInTurn(method, scope)) return new Promise(() => {})
+    if (!this.isInActivation(method, scope)) return new Promise(() => {})
     if (this.beginning !== undefined && !scope.isIn(this.beginning))
       throw invalidArgument(
         `a function in \`run.race\` has called \`${method}\` of an outer \`run\`, which the race cannot cancel: use the \`run\` that the function gets`,
@@ -270,12 +270,12 @@ export class Replay implements Calls {
     return this.#begin('undo', name, scope, { work })
   }
 
-  isInTurn(method: string, scope: Scope): boolean {
+  isInActivation(method: string, scope: Scope): boolean {
     this.#checkChange(method)
     const isAlive = !this.hasCodeEnded || this.#outlastsCode(scope)
     if (this.#activity === 'idle' && isAlive)
       this.#stray(`has called \`run.${method}\` inside a step, or after it awaited something other than the run`)
-    return this.#activity === 'turn' && isAlive
+    return this.#activity === 'activation' && isAlive
   }
 
   read<Result>(look: () => Result): Result {
@@ -332,7 +332,7 @@ export class Replay implements Calls {
 
   /** The end of the run, or of a scope around the race, deals with its losers. */
   drop(loser: Scope): Promise<unknown> | undefined {
-    if (loser.cancellation !== undefined || !this.isInTurn('race', loser)) return undefined
+    if (loser.cancellation !== undefined || !this.isInActivation('race', loser)) return undefined
     loser.isLoser = true
     const undone = this.cancel(loser).catch(() => {})
     for (const putBack of loser.onLoss ?? []) putBack()
@@ -340,7 +340,7 @@ export class Replay implements Calls {
   }
 
   answered(answer: NewRecord<'answer'>): void {
-    if (this.#activity === 'turn') this.#owe(answer)
+    if (this.#activity === 'activation') this.#owe(answer)
     else if (!this.hasCodeEnded) this.#stray(`has awaited something other than the run for update '${answer.name}'`)
   }
 

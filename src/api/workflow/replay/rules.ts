@@ -27,10 +27,10 @@ export interface Rules {
   takerOf(signal: Signal, value: unknown, waiting: readonly Call[]): Call | undefined
   /** Called when a call has got its outcome, before the code goes on. */
   answered(call: Call): void
-  /** Precedes `endTurn`, which waits for it. */
+  /** Precedes `endActivation`, which waits for it. */
   look?(): Promise<unknown> | undefined
   /** Called when the code has made all calls that follow from an event. `isOver` says that no code runs any more. */
-  endTurn(record: HistoryRecord, isOver: boolean): void
+  endActivation(record: HistoryRecord, isOver: boolean): void
   readonly frozen?: FrozenRules
 }
 

@@ -9,8 +9,8 @@ import { checkWhole } from '../../../contract/model/eventual/page.ts'
 import { readItems, writeItems } from '../../format/wire/eventual.ts'
 import type { NativeEventualMaps } from '../map/eventual.ts'
 import type { NativeRegisters } from '../map/registers.ts'
+import type { RestoreEpoch } from './epoch.ts'
 import type { BackupBlock, BackupEntries } from './format.ts'
-import type { RestoreTurn } from './turn.ts'
 
 /** The kinds of entries. Backups contain these numbers. `expiring` is `ranged` with `[end u53]` after the value. */
 const KIND = { register: 1, eventual: 2, ranged: 3, expiring: 4 } as const
@@ -76,7 +76,7 @@ export async function* leaderlessBlocks(
 interface Loading {
   /** Whether an interrupted restoration may have got this far; false after the first key that was new. */
   readonly mayExist: boolean
-  readonly turn: RestoreTurn
+  readonly epoch: RestoreEpoch
   /** Awaited before each key without a leader is written. Resolves with the fencing token of the write. */
   readonly claim: () => Promise<string | undefined>
 }
@@ -88,7 +88,7 @@ interface Loading {
 export async function loadEntries(
   { eventualMaps, registers, clock }: RestoredMaps,
   { entries }: BackupEntries,
-  { mayExist, turn, claim }: Loading,
+  { mayExist, epoch, claim }: Loading,
   options: CallOptions,
 ): Promise<boolean> {
   const reader = new ByteReader(entries)
@@ -106,7 +106,7 @@ export async function loadEntries(
       const end = kind === KIND.expiring ? reader.u53() / 1000 : Number.POSITIVE_INFINITY
       ranged.push(async () => {
         const ttl = end - clock.wallTime()
-        if (ttl > 0) await turn.write({ type: 'set', map, key, value, ttl })
+        if (ttl > 0) await epoch.write({ type: 'set', map, key, value, ttl })
       })
     } else if (kind === KIND.eventual) {
       isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, fenced)

@@ -8,8 +8,8 @@ import { listRangedMaps } from '../map/list.ts'
 import type { Router } from '../route/router.ts'
 import { blocksOf, type CheckedBackup, checkBackup, type OpenBackup } from './check.ts'
 import { loadEntries, type RestoredMaps } from './entries.ts'
+import { overtaken, RestoreEpoch } from './epoch.ts'
 import type { BackupHeader } from './format.ts'
-import { overtaken, RestoreTurn } from './turn.ts'
 
 /** The name of the fencing token under which restorations write registers and eventually consistent keys. */
 const TOKEN_NAME = 'troupe/restore'
@@ -59,37 +59,37 @@ export class Restoration {
     const { header, parts } = checked
     const { backup } = header
     await this.#checkCluster(header, options)
-    const turn = await RestoreTurn.next(this.#router, options)
-    const begun = await this.#begin(turn, backup, options)
+    const epoch = await RestoreEpoch.next(this.#router, options)
+    const begun = await this.#begin(epoch, backup, options)
     if (begun === undefined) return { ...checked, isRepeated: true }
     // A shard is opened after all entries are loaded, and programs may have changed them since.
     const hasEntries = begun.includes(Infinity)
     let mayExist = true
     let claimed: Promise<string | undefined> | undefined
     const claim = (): Promise<string | undefined> => {
-      claimed ??= this.#claim(turn, backup, options)
+      claimed ??= this.#claim(epoch, backup, options)
       return claimed
     }
     for await (const { block, end } of blocksOf(open)) {
       if (block.type === 'entries' && !hasEntries && end >= checked.entriesFrom && end > checked.from) {
-        mayExist = await loadEntries(this.#maps, block, { mayExist, turn, claim }, options)
+        mayExist = await loadEntries(this.#maps, block, { mayExist, epoch, claim }, options)
         options.onProgress?.(end)
       }
       const isNeeded = block.type === 'part' && end > checked.from && block.part >= (begun[block.shard] ?? 0)
       if (!isNeeded) continue
-      expectOwn(await turn.step(block.shard, { ...block, type: 'load', backup }))
+      expectOwn(await epoch.step(block.shard, { ...block, type: 'load', backup }))
       options.onProgress?.(end)
     }
     await this.#release(await claimed, options)
     await allEnded(
-      parts.map((count, shard) => turn.step(shard, { type: 'open', backup, parts: count }).then(expectOwn)),
+      parts.map((count, shard) => epoch.step(shard, { type: 'open', backup, parts: count }).then(expectOwn)),
     )
     return { ...checked, isRepeated: false }
   }
 
   /** Tells whether the cluster has data, or a part of a backup whose restoration has not ended. */
   async content(options: CallOptions): Promise<'nothing' | 'part' | 'data'> {
-    const checked = await (await RestoreTurn.next(this.#router, options)).inAll({ type: 'check', backup: 1 })
+    const checked = await (await RestoreEpoch.next(this.#router, options)).inAll({ type: 'check', backup: 1 })
     if (checked.some(isClosed)) return 'part'
     if (checked.some(isFull)) return 'data'
     const { eventualMaps, registers } = this.#maps
@@ -99,33 +99,33 @@ export class Restoration {
 
   /** Deletes what an interrupted restoration has stored, except for registers and eventually consistent keys. */
   async cancel(options: CallOptions = {}): Promise<Cancellation> {
-    const turn = await RestoreTurn.next(this.#router, options)
-    const checked = await turn.take({ type: 'check', backup: 1 })
+    const epoch = await RestoreEpoch.next(this.#router, options)
+    const checked = await epoch.take({ type: 'check', backup: 1 })
     const hasKeysLeft = checked.some(isClaimed)
-    if (hasKeysLeft) await this.#release(await this.#takeToken(turn, options), options)
+    if (hasKeysLeft) await this.#release(await this.#takeToken(epoch, options), options)
     // Delete the range-sharded maps while the shards are closed, so that an interrupted call can be repeated.
-    if (checked.every(isClosed)) await turn.clearRanges()
-    const all = await turn.inAll({ type: 'cancel', backup: 0 })
+    if (checked.every(isClosed)) await epoch.clearRanges()
+    const all = await epoch.inAll({ type: 'cancel', backup: 0 })
     return { isCancelled: all.some(({ status }) => status === 'ok'), hasKeysLeft }
   }
 
   /** Makes the cluster refuse all other backups from now on. The first shard remembers that. Resolves with a token. */
-  async #claim(turn: RestoreTurn, backup: number, options: CallOptions): Promise<string | undefined> {
-    expectOwn(await turn.step(0, { type: 'claim', backup }))
-    return this.#takeToken(turn, options)
+  async #claim(epoch: RestoreEpoch, backup: number, options: CallOptions): Promise<string | undefined> {
+    expectOwn(await epoch.step(0, { type: 'claim', backup }))
+    return this.#takeToken(epoch, options)
   }
 
   /** Ends the writes of earlier runs to maps without a leader. */
-  async #takeToken(turn: RestoreTurn, options: CallOptions): Promise<string | undefined> {
-    const token = await this.#maps.eventualMaps.warrant(TOKEN_NAME, turn.number, { ...options, ...MAJORITY })
-    await turn.confirm().catch(async (error: unknown) => {
+  async #takeToken(epoch: RestoreEpoch, options: CallOptions): Promise<string | undefined> {
+    const token = await this.#maps.eventualMaps.warrant(TOKEN_NAME, epoch.number, { ...options, ...MAJORITY })
+    await epoch.confirm().catch(async (error: unknown) => {
       await this.#release(token, options).catch(() => {})
       throw error
     })
     return token
   }
 
-  async #release(warrant: string | undefined, options: CallOptions): Promise<void> {
+  async #release(token: string | undefined, options: CallOptions): Promise<void> {
     if (token !== undefined) await this.#maps.eventualMaps.release(token, { ...options, ...MAJORITY })
   }
 
@@ -152,21 +152,21 @@ export class Restoration {
    * Closes all shards, unless one has data. Returns how many parts each of them has; undefined if an earlier call has
    * restored this backup.
    */
-  async #begin(turn: RestoreTurn, backup: number, options: RestoreOptions): Promise<readonly number[] | undefined> {
+  async #begin(epoch: RestoreEpoch, backup: number, options: RestoreOptions): Promise<readonly number[] | undefined> {
     const { pausesQueues = false } = options
-    // Check before the turn is taken, too, so that a refused run does not end another one.
-    if (await this.#isRestored(await turn.inAll({ type: 'check', backup }), options)) return undefined
-    const checked = await turn.take({ type: 'check', backup })
+    // Check before the epoch is taken, too, so that a refused run does not end another one.
+    if (await this.#isRestored(await epoch.inAll({ type: 'check', backup }), options)) return undefined
+    const checked = await epoch.take({ type: 'check', backup })
     if (await this.#isRestored(checked, options)) return undefined
-    const begun = await turn.inAll({ type: 'begin', backup, pausesQueues })
+    const begun = await epoch.inAll({ type: 'begin', backup, pausesQueues })
     if (begun.some(isClaimed)) throw hasOtherBackup()
     // Entries follow the parts of all shards. So while a shard has none, keys in range shards are from another backup.
     const isNew = begun.every(({ status }) => status === 'ok') && begun.some(({ revision }) => revision === 0)
-    if (isNew && checked.some(isClosed)) await turn.clearRanges()
+    if (isNew && checked.some(isClosed)) await epoch.clearRanges()
     // `Infinity` means that a shard has all parts of the backup already.
     if (!begun.some(isFull)) return begun.map((reply) => (isLoaded(reply) ? Infinity : reply.revision))
     // A program has written since the check, so undo the restoration.
-    await turn.inAll({ type: 'cancel', backup })
+    await epoch.inAll({ type: 'cancel', backup })
     throw hasData(begun.findIndex(isFull))
   }
 
@@ -181,7 +181,7 @@ export class Restoration {
   }
 }
 
-/** The shard expects other steps if a command of an earlier version, which takes no turn, has come in between. */
+/** The shard expects other steps if a command of an earlier version, which takes no epoch, has come in between. */
 function expectOwn({ status }: CommandReply): void {
   if (status === 'conflict') throw overtaken()
 }

@@ -47,10 +47,10 @@ export class GuardedWrites implements FencedWrites {
     const router = this.#router
     const { map, key } = place
     const deadline = new Deadline(router, options)
-    const turn = new Operation(RANGES_READY, {})
-    const leave = router.order.keep(turn)
+    const placeholder = new Operation(RANGES_READY, {})
+    const leave = router.order.keep(placeholder)
     try {
-      await this.#ranged.submit(turn, options, [orderedKey(map, key)])
+      await this.#ranged.submit(placeholder, options, [orderedKey(map, key)])
       if (router.sessions.level < LEVEL_0_3) throw skew(map)
       return await inAttempts(
         router,

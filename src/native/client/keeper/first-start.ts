@@ -1,6 +1,6 @@
 /**
  * Restores the newest backup into a new cluster. Closed shards grant no lock, so the member with the first name does the
- * work. If two nodes believe that they are this member, the turns of the restoration stop one of them.
+ * work. If two nodes believe that they are this member, the epochs of the restoration stop one of them.
  */
 
 import { defined } from '../../../base/argument.ts'

@@ -43,7 +43,7 @@ import { type Asked, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
 import { EventualWatch } from './eventual-watch.ts'
-import { releaseFencingToken, takeFencingToken, fenced } from './fencing-tokens.ts'
+import { fenced, releaseFencingToken, takeFencingToken } from './fencing-tokens.ts'
 
 type Place = Pick<Asked, 'map' | 'key'>
 

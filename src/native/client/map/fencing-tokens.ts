@@ -4,8 +4,8 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, EventualMaps, WarrantOptions, WarrantScope } from '../../../contract/contract.ts'
 import type { MemberStatus } from '../../../contract/model/status.ts'
-import { OPERATION } from '../../format/wire/request.ts'
 import { FENCING_TOKENS, writeFencingToken } from '../../format/wire/fencing-token.ts'
+import { OPERATION } from '../../format/wire/request.ts'
 import type { Verb } from '../route/operation.ts'
 
 /** The digits of the highest step, so that the tokens of a name are in the order of their steps. */
@@ -28,7 +28,12 @@ export function fenced<Answer>(verb: Verb<Answer>, { warrant: token }: WarrantOp
   return { ...verb, operation: OPERATION.fenced, encode }
 }
 
-export async function takeFencingToken(maps: TokenMap, name: string, step: number, scope: WarrantScope): Promise<string> {
+export async function takeFencingToken(
+  maps: TokenMap,
+  name: string,
+  step: number,
+  scope: WarrantScope,
+): Promise<string> {
   const token = `${name}\n${String(step).padStart(DIGITS, '0')}`
   await maps.write(FENCING_TOKENS, token, { steps: [{ type: 'add', path: '' }], context: [] }, scope)
   // Any two majorities share a member. So this run finds the tokens of earlier runs, and later runs find this one.
@@ -37,7 +42,11 @@ export async function takeFencingToken(maps: TokenMap, name: string, step: numbe
     throw error
   })
   const earlier: string[] = []
-  for await (const { key } of maps.scan(FENCING_TOKENS, { from: `${name}\n`, until: token }, { ...scope, ...EVERY_KEY }))
+  for await (const { key } of maps.scan(
+    FENCING_TOKENS,
+    { from: `${name}\n`, until: token },
+    { ...scope, ...EVERY_KEY },
+  ))
     earlier.push(key)
   if (earlier.length === 0) return token
   await allEnded(earlier.map((key) => remove(maps, key, scope)))

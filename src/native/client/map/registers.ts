@@ -33,8 +33,8 @@ import { unknownOutcome } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { revisionNumber } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import { KnownRounds, RegisterWrite, type WriteCall, waitWithin } from './register-write.ts'
 import { fenced } from './fencing-tokens.ts'
+import { KnownRounds, RegisterWrite, type WriteCall, waitWithin } from './register-write.ts'
 
 const GET: Verb<RegisterAnswer> = {
   ...anyNodeVerb(OPERATION.register, (bytes) => readRegisterAnswer(new ByteReader(bytes))),

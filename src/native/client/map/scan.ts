@@ -113,7 +113,7 @@ export async function* mergePages(
 ): Pages {
   const streams = sources.map(({ range, read }) => new PageStream(range, read, options.onMissing))
   const queue: PageStream[] = []
-  for (const stream of streams) if (await stream.turn()) insert(queue, stream, options.reverse)
+  for (const stream of streams) if (await stream.nextPage()) insert(queue, stream, options.reverse)
   let merged: PageEntry[] = []
   for (let left = options.limit; left > 0; left--) {
     const first = queue.shift()
@@ -124,13 +124,13 @@ export async function* mergePages(
       yield merged
       merged = []
     }
-    if (hasMore || (left > 1 && (await first.turn()))) insert(queue, first, options.reverse)
+    if (hasMore || (left > 1 && (await first.nextPage()))) insert(queue, first, options.reverse)
   }
 }
 
 /** The entries that a scan reads from one source, in order. */
 class PageStream {
-  /** The next entry of the source; undefined before the first `turn` and at the end. */
+  /** The next entry of the source; undefined before the first `nextPage` and at the end. */
   head: PageEntry | undefined
   readonly #read: PageReader
   readonly #onMissing: ScanOptions['onMissing']
@@ -152,7 +152,7 @@ class PageStream {
   }
 
   /** Moves `head` to the first entry of the next page. Resolves with false at the end of the range. */
-  async turn(): Promise<boolean> {
+  async nextPage(): Promise<boolean> {
     while (this.#following !== undefined) {
       const { entries, rest, missing } = await this.#following
       this.#following = undefined
@@ -195,7 +195,7 @@ export class PagedScan implements PolledIterator<ScannedEntry>, AsyncIterable<Sc
   #page: readonly PageEntry[] = []
   #at = 0
   /** Resolves with false after the last page. Undefined while no page is awaited. */
-  #turning: Promise<boolean> | undefined
+  #loading: Promise<boolean> | undefined
 
   constructor(pages: Pages, signal: AbortSignal | undefined) {
     this.#pages = pages
@@ -223,8 +223,8 @@ export class PagedScan implements PolledIterator<ScannedEntry>, AsyncIterable<Sc
         await this.return()
         throw this.#signal?.reason
       }
-      this.#turning ??= this.#turn()
-      if (!(await this.#turning)) return { done: true, value: undefined }
+      this.#loading ??= this.#loadPage()
+      if (!(await this.#loading)) return { done: true, value: undefined }
     }
   }
 
@@ -234,14 +234,14 @@ export class PagedScan implements PolledIterator<ScannedEntry>, AsyncIterable<Sc
     return { done: true, value: undefined }
   }
 
-  async #turn(): Promise<boolean> {
+  async #loadPage(): Promise<boolean> {
     try {
       const { done, value = [] } = await this.#pages.next()
       this.#page = value
       this.#at = 0
       return done !== true
     } finally {
-      this.#turning = undefined
+      this.#loading = undefined
     }
   }
 }

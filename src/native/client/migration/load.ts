@@ -96,13 +96,13 @@ export class Load {
   readonly #flows = new Map<string, FlowPlace | undefined>()
   /** The shard of the last message, where its successor belongs. */
   #last: { readonly message: MovedMessage; readonly shard: number } | undefined
-  #turn: number
+  #cursor: number
 
   constructor(ports: LoadPorts, options: CallOptions & { readonly step: number }) {
     this.#ports = ports
     this.#router = ports.shards.router
     this.#options = options
-    this.#turn = randomId(this.#router.random) % 2 ** 20
+    this.#cursor = randomId(this.#router.random) % 2 ** 20
   }
 
   async run(items: readonly MovedItem[]): Promise<void> {
@@ -231,7 +231,7 @@ export class Load {
     const last = this.#last
     if (isSuccessor && last?.message.queue === queue && last.message.deduplication === deduplication) return last.shard
     const name = key || (flow?.name ?? deduplication)
-    return name === undefined ? this.#turn++ % router.shards.length : router.shardOf(queue, name)
+    return name === undefined ? this.#cursor++ % router.shards.length : router.shardOf(queue, name)
   }
 
   /** Without a key, any shard may get the next message with this id. */

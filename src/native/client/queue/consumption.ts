@@ -34,7 +34,7 @@ const ON_ITS_WAY_MS: Millis = 100
 /** The most credit of a consumer. A higher number has the same effect as no limit, and would not fit into a request. */
 const MOST_CREDIT = 2 ** 31 - 1
 /** How long a node keeps its credit while others have less: each move costs two requests and an event. */
-const TURN_MS: Millis = 100
+const KEEP_CREDIT_MS: Millis = 100
 /**
  * Credit that nodes have given back goes to other nodes once it reaches this number of messages. It goes earlier if no
  * more credit is owed, or if a node that needs credit has none.
@@ -219,7 +219,7 @@ export class Consumption implements FeedSource<Delivered> {
     if (isBefore || least.priority < pool.priority) return
     const excess = pool.credit - least.credit
     if (excess < (least.credit === 0 ? 1 : 2)) return
-    if (pool.grantedAt + TURN_MS > this.#parts.router.clock.now()) return
+    if (pool.grantedAt + KEEP_CREDIT_MS > this.#parts.router.clock.now()) return
     this.#owed += pool.owe(Math.ceil(excess / 2))
   }
 

@@ -34,7 +34,7 @@ import { LAST_TRY_MS, ROOM_PAUSES } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { shardBundleVerb } from '../route/shard-bundles.ts'
 import { orderedKey } from '../route/write-order.ts'
-import { type FencedOptions, inTurn, isKeyBusy } from './key-order.ts'
+import { type FencedOptions, inOrder, isKeyBusy } from './key-order.ts'
 import type { LargeName, LargePayloads } from './large.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
 
@@ -101,7 +101,7 @@ export class Sender {
     const isKeyed = message.key !== '' && queue.rules.order !== 'none'
     if (!isKeyed || !(isLarge || options.fence !== undefined || isKeyBusy(router, queue.name, message.key)))
       return isLarge ? this.#upload(queue, message, options) : this.#place(queue, message, options)
-    return inTurn(router, { map: queue.name, key: message.key }, options, (left, leave) =>
+    return inOrder(router, { map: queue.name, key: message.key }, options, (left, leave) =>
       isLarge ? this.#upload(queue, message, left) : this.#place(queue, message, left, leave),
     )
   }

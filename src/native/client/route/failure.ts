@@ -24,7 +24,7 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
   }
   const when = `within ${timeout} ms`
   // A write that waits in a lane has the same trouble as the one before it.
-  const setback = operation.turns?.[0]?.lane.setback
+  const setback = operation.laneEntries?.[0]?.lane.setback
   const delay = operation.delay ?? setback?.delay
   const isLeaderless = operation.isLeaderless || setback?.isLeaderless === true
   if (delay === NO_ROOM) return noRoomError(operation.map)
@@ -53,7 +53,7 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
       },
     )
   }
-  if (operation.ordered !== undefined && (operation.state === 'behind' || operation.turns === undefined))
+  if (operation.ordered !== undefined && (operation.state === 'behind' || operation.laneEntries === undefined))
     return lateError(operation, `${when}: an earlier write to the same key is still under way`)
   if (operation.shard < 0 && (isRanged(operation.map) || operation.verb === RANGES_READY))
     return new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')

@@ -6,12 +6,12 @@ interface Numbered {
 }
 
 /** The place of a write in a lane. */
-export class Turn<Write extends Numbered> {
+export class LaneEntry<Write extends Numbered> {
   readonly operation: Write
   readonly lane: Lane<Write>
   readonly number: number
-  previous: Turn<Write> | undefined = undefined
-  next: Turn<Write> | undefined = undefined
+  previous: LaneEntry<Write> | undefined = undefined
+  next: LaneEntry<Write> | undefined = undefined
 
   constructor(operation: Write, lane: Lane<Write>, number: number) {
     this.operation = operation
@@ -22,8 +22,8 @@ export class Turn<Write extends Numbered> {
 
 /** A lane is in its table for as long as it has writes. */
 export class Lane<Write extends Numbered> {
-  first: Turn<Write> | undefined = undefined
-  last: Turn<Write> | undefined = undefined
+  first: LaneEntry<Write> | undefined = undefined
+  last: LaneEntry<Write> | undefined = undefined
   /** How many more writes may leave while an earlier one is under way. */
   allowance: number = Number.POSITIVE_INFINITY
   /** The last write that has come back without effect, until one is executed. It tells why the others wait. */
@@ -42,22 +42,22 @@ export class Lane<Write extends Numbered> {
   }
 
   /** Adds a write behind those with the same or a lower number. A write that is not the newest is among the oldest. */
-  add(operation: Write, { number }: Numbered = operation): Turn<Write> {
-    const turn = new Turn(operation, this, number)
+  add(operation: Write, { number }: Numbered = operation): LaneEntry<Write> {
+    const entry = new LaneEntry(operation, this, number)
     let next = number < (this.last?.number ?? 0) ? this.first : undefined
     while (next !== undefined && next.number <= number) next = next.next
-    this.#connect(next === undefined ? this.last : next.previous, turn)
-    this.#connect(turn, next)
-    return turn
+    this.#connect(next === undefined ? this.last : next.previous, entry)
+    this.#connect(entry, next)
+    return entry
   }
 
-  /** The turn keeps its `next`. */
-  remove({ previous, next }: Turn<Write>): void {
+  /** The entry keeps its `next`. */
+  remove({ previous, next }: LaneEntry<Write>): void {
     this.#connect(previous, next)
     if (this.first === undefined) this.#table.delete(this.#name)
   }
 
-  #connect(previous: Turn<Write> | undefined, next: Turn<Write> | undefined): void {
+  #connect(previous: LaneEntry<Write> | undefined, next: LaneEntry<Write> | undefined): void {
     if (previous === undefined) this.first = next
     else previous.next = next
     if (next === undefined) this.last = previous

@@ -48,7 +48,7 @@ export class Links {
   all: readonly Link[] = []
   #open: readonly Link[] = []
   #direct: boolean
-  #turn = 0
+  #cursor = 0
   #isClosed = false
   /** Why the last attempt to connect failed. */
   lastFailure: unknown
@@ -140,9 +140,9 @@ export class Links {
   /** Returns the open link with the fewest operations under way, round-robin among equals. Links with a handicap come last. */
   any(): Link | undefined {
     if (this.#open.length < 2) return this.#open[0]
-    this.#turn = (this.#turn + 1) % this.#open.length
-    const inTurn = [...this.#open.slice(this.#turn), ...this.#open.slice(0, this.#turn)]
-    return inTurn.reduce((best, link) => (isBetter(link, best) ? link : best))
+    this.#cursor = (this.#cursor + 1) % this.#open.length
+    const rotated = [...this.#open.slice(this.#cursor), ...this.#open.slice(0, this.#cursor)]
+    return rotated.reduce((best, link) => (isBetter(link, best) ? link : best))
   }
 
   /**

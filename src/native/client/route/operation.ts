@@ -11,7 +11,7 @@ import type { Lifetime } from '../../format/command/key.ts'
 import type { Level } from '../../format/command/level.ts'
 import { naming } from '../../format/command/predecessor.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
-import type { Turn } from './lane.ts'
+import type { LaneEntry } from './lane.ts'
 import type { ClientSession } from './session.ts'
 
 /** How an operation is encoded and its answer decoded. Each kind has one constant object: no closures. */
@@ -215,7 +215,7 @@ export class Operation<Answer> implements Expiring {
   /** The keys that a transaction uses in its home. It stands in no lane, but its cancellation stands in theirs. */
   places: readonly Place[] | undefined
   /** The places of the operation in its lanes. */
-  turns: readonly Turn<Operation<unknown>>[] | undefined
+  laneEntries: readonly LaneEntry<Operation<unknown>>[] | undefined
   /** The write that the last copy of this one has named as its predecessor. */
   predecessor: Operation<unknown> | undefined
   /** Whether a message keeps its place while its queue is full, and is sent again. */

@@ -268,7 +268,7 @@ export class Router implements LinkHandler, RetryPorts {
     const lanes = this.routes.all.flatMap(({ queueLanes }) => queueLanes.get(queue) ?? [])
     const barriers = lanes.map((lane) => {
       const barrier = new Operation(READY, {})
-      barrier.turns = [lane.add(barrier, lane.last)]
+      barrier.laneEntries = [lane.add(barrier, lane.last)]
       return this.#pass(barrier, {})
     })
     return barriers.length === 0 ? undefined : Promise.allSettled(barriers)

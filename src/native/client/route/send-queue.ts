@@ -182,7 +182,7 @@ export class SendQueue {
   #mayProceed(operation: Operation<unknown>): boolean {
     const now = this.#ports.clock.now()
     if (operation.deadline - now < timeNeededBy(operation)) {
-      const setback = operation.turns?.[0]?.lane.setback
+      const setback = operation.laneEntries?.[0]?.lane.setback
       operation.delay ??= setback?.delay
       operation.isLeaderless ||= setback?.isLeaderless === true
       operation.giveUp()
@@ -427,7 +427,7 @@ export class SendQueue {
   #cancel(write: Operation<unknown>): void {
     if (write.verb.isSentOnce === true || this.#ports.isClosed()) return
     if (write.places !== undefined) this.order.joinLast(write, write.places, this.#ports.routes)
-    if (write.turns === undefined) return
+    if (write.laneEntries === undefined) return
     for (const cancellation of cancellationsOf(write)) {
       this.admission.add(cancellation, CANCEL_MS)
       this.order.standIn(cancellation, write)

@@ -30,7 +30,7 @@ export class WriteOrder {
    * it could refuse one write, and execute the next.
    */
   readonly #proven = new Map<number, Carrier>()
-  /** The operations that keep their turns after their end; see `keep`. */
+  /** The operations that keep their lane entries after their end; see `keep`. */
   readonly #kept = new Set<Operation<unknown>>()
   /** The operations that have waited, and are sent at the end of this turn of the event loop. */
   readonly #released = new Set<Operation<unknown>>()
@@ -59,14 +59,14 @@ export class WriteOrder {
     const { verb, map, key, isBound } = operation
     if (verb.isSentOnce === true) operation.ordered = [`${kindOf(operation)} ${orderedKey(map, key)}`]
     else if (verb.isOrdered === true && !isBound && isRanged(map)) operation.ordered = [orderedKey(map, key)]
-    operation.turns ??= operation.ordered?.map((name) => Lane.of(this.#ofKeys, name).add(operation))
+    operation.laneEntries ??= operation.ordered?.map((name) => Lane.of(this.#ofKeys, name).add(operation))
   }
 
   /** Puts a write whose key cannot move into the lane that its map, queue or topic has in its shard. */
   joinShard(operation: Operation<unknown>, route: ShardRoute): void {
-    const { verb, map, key, turns } = operation
-    if (verb.isOrdered === true && turns === undefined && (key === '' || !isRanged(map)))
-      operation.turns = [Lane.of(verb.isForQueue === true ? route.queueLanes : route.lanes, map).add(operation)]
+    const { verb, map, key, laneEntries } = operation
+    if (verb.isOrdered === true && laneEntries === undefined && (key === '' || !isRanged(map)))
+      operation.laneEntries = [Lane.of(verb.isForQueue === true ? route.queueLanes : route.lanes, map).add(operation)]
   }
 
   /** Whether a write to a key that can move must wait for a `clear` of its map in this shard, or for its cancellation. */
@@ -78,9 +78,9 @@ export class WriteOrder {
   hasWrites(places: readonly Place[], routes: ShardRoutes): boolean {
     return places.some(({ map, key }) => {
       if (isRanged(map)) return this.hasLane(map, key)
-      let turn = routes.at(routes.shardOf(map, key))?.lanes.get(map)?.last
-      while (turn !== undefined && !mayWrite(turn.operation, key)) turn = turn.previous
-      return turn !== undefined
+      let entry = routes.at(routes.shardOf(map, key))?.lanes.get(map)?.last
+      while (entry !== undefined && !mayWrite(entry.operation, key)) entry = entry.previous
+      return entry !== undefined
     })
   }
 
@@ -90,16 +90,16 @@ export class WriteOrder {
       const ofShard = isRanged(map) ? undefined : routes.at(routes.shardOf(map, key))?.lanes
       return ofShard === undefined ? Lane.of(this.#ofKeys, orderedKey(map, key)) : Lane.of(ofShard, map)
     })
-    operation.turns = [...new Set(lanes)].map((lane) => lane.add(operation, lane.last))
+    operation.laneEntries = [...new Set(lanes)].map((lane) => lane.add(operation, lane.last))
   }
 
   /** Lets an operation wait unless it is first, or may follow a write that is under way. Returns whether it waits. */
   holds(operation: Operation<unknown>): boolean {
-    const { turns, verb } = operation
-    if (turns === undefined || verb.isStandIn === true) return false
-    for (const { previous, lane } of turns) {
+    const { laneEntries, verb } = operation
+    if (laneEntries === undefined || verb.isStandIn === true) return false
+    for (const { previous, lane } of laneEntries) {
       if (previous === undefined) continue
-      const mayFollow = verb.isWrite && turns.length === 1 && lane.allowance > 0
+      const mayFollow = verb.isWrite && laneEntries.length === 1 && lane.allowance > 0
       if (!mayFollow || previous.operation.link === undefined) operation.hold()
     }
     return operation.state === 'behind'
@@ -110,15 +110,15 @@ export class WriteOrder {
    * caller must send it.
    */
   holdsOn(operation: Operation<unknown>, link: Carrier, session: ClientSession | undefined): boolean {
-    const turn = operation.turns?.[0]
-    const previous = turn?.previous?.operation
+    const entry = operation.laneEntries?.[0]
+    const previous = entry?.previous?.operation
     operation.predecessor = undefined
-    if (turn === undefined || previous === undefined || !operation.verb.isWrite) {
+    if (entry === undefined || previous === undefined || !operation.verb.isWrite) {
       operation.request?.lead()
       return false
     }
     const follows = previous.link === link && this.#follows(operation, previous, session)
-    if (follows) turn.lane.allowance--
+    if (follows) entry.lane.allowance--
     else operation.hold()
     return !follows
   }
@@ -138,23 +138,23 @@ export class WriteOrder {
   }
 
   /** Returns the write that has waited for this one to be sent, and ends its waiting. */
-  takeFollower({ turns, link }: Operation<unknown>): Operation<unknown> | undefined {
-    const next = link === undefined ? undefined : turns?.[0]?.next?.operation
+  takeFollower({ laneEntries, link }: Operation<unknown>): Operation<unknown> | undefined {
+    const next = link === undefined ? undefined : laneEntries?.[0]?.next?.operation
     if (next?.state !== 'behind') return undefined
     next.recall()
     return next
   }
 
   /** Whether later writes wait for this one. */
-  isAwaited({ turns }: Operation<unknown>): boolean {
-    return turns?.[0]?.lane.last?.operation.state === 'behind'
+  isAwaited({ laneEntries }: Operation<unknown>): boolean {
+    return laneEntries?.[0]?.lane.last?.operation.state === 'behind'
   }
 
   /** The writes that cannot have happened, and wait between this cancellation and the next one. */
-  unsentBehind({ turns = [] }: Operation<unknown>): readonly Operation<unknown>[] {
+  unsentBehind({ laneEntries = [] }: Operation<unknown>): readonly Operation<unknown>[] {
     const writes: Operation<unknown>[] = []
-    for (const turn of turns)
-      for (let { next } = turn; next !== undefined && next.operation.verb.isStandIn !== true; next = next.next)
+    for (const entry of laneEntries)
+      for (let { next } = entry; next !== undefined && next.operation.verb.isStandIn !== true; next = next.next)
         if (next.operation.verb.isWrite && !next.operation.mayHaveHappened) writes.push(next.operation)
     return writes
   }
@@ -162,7 +162,7 @@ export class WriteOrder {
   /** Notes that a write has come back without effect. The shard refuses those behind it, so no more may follow them. */
   setBack(operation: Operation<unknown>): void {
     if (operation.verb.isSentOnce === true) this.#proven.delete(kindOf(operation))
-    for (const { lane } of operation.turns ?? []) {
+    for (const { lane } of operation.laneEntries ?? []) {
       lane.setback = operation
       lane.allowance = 0
     }
@@ -170,23 +170,23 @@ export class WriteOrder {
 
   /** Notes that a write was executed. After a setback, the writes under way double with each round trip. */
   taken(operation: Operation<unknown>): void {
-    const { turns, verb, link, predecessor } = operation
-    const turn = turns?.[0]
-    if (turn === undefined) return
+    const { laneEntries, verb, link, predecessor } = operation
+    const entry = laneEntries?.[0]
+    if (entry === undefined) return
     if (verb.isSentOnce === true && link !== undefined) this.#proven.set(kindOf(operation), link)
-    turn.lane.setback = undefined
-    turn.lane.allowance += 2
+    entry.lane.setback = undefined
+    entry.lane.allowance += 2
     // The shard has taken all earlier writes too, even those that wait there for the keys of a transaction.
-    while (predecessor !== undefined && turn.previous !== undefined) this.leave(turn.previous.operation)
+    while (predecessor !== undefined && entry.previous !== undefined) this.leave(entry.previous.operation)
   }
 
   /** Gives an operation the places of a write that ends, so that later writes wait for it instead. */
   standIn(operation: Operation<unknown>, write: Operation<unknown>): void {
-    operation.turns = write.turns?.map((turn) => turn.lane.add(operation, turn))
+    operation.laneEntries = write.laneEntries?.map((entry) => entry.lane.add(operation, entry))
   }
 
   /**
-   * Lets a new operation keep its turns after its end, for a write that takes several requests. Returns the function that
+   * Lets a new operation keep its lane entries after its end, for a write that takes several requests. Returns the function that
    * gives them up. Call it only after the operation has ended.
    */
   keep(operation: Operation<unknown>): () => void {
@@ -199,12 +199,12 @@ export class WriteOrder {
 
   /** Takes an operation out of its lanes, and lets the next ones go on. */
   leave(operation: Operation<unknown>): void {
-    const { turns } = operation
-    if (turns === undefined || (this.#kept.size > 0 && this.#kept.has(operation))) return
-    operation.turns = undefined
-    for (const turn of turns) {
-      turn.lane.remove(turn)
-      this.#release(turn.next?.operation)
+    const { laneEntries } = operation
+    if (laneEntries === undefined || (this.#kept.size > 0 && this.#kept.has(operation))) return
+    operation.laneEntries = undefined
+    for (const entry of laneEntries) {
+      entry.lane.remove(entry)
+      this.#release(entry.next?.operation)
     }
     this.#release(operation)
   }

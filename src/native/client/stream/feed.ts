@@ -1,4 +1,4 @@
-/** Ties a feed to the driver. */
+/** Connects a feed to the driver. */
 
 import { Feed, type FeedSource } from '../../../call/feed.ts'
 import type { Router, Subscriber } from '../route/router.ts'

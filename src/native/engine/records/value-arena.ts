@@ -327,7 +327,7 @@ export class ValueArena {
     for (const slab of this.#warm) {
       if (this.size <= size) break
       if (this.#regions.isFilling(slab) || (!slab.isRecent && this.#move(slab))) continue
-      // The slab has its next turn after all others. A full disk may still have room for those of another size.
+      // The slab is tried again after all others. A full disk may still have room for those of another size.
       this.#warm.delete(slab)
       this.#warm.add(slab)
       if (!slab.isRecent) break

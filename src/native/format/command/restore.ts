@@ -17,9 +17,9 @@ import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
  *
  * Two more steps need level 5:
  *
- * - `lastTurn` changes nothing. Its number is the shard's {@link Turn}.
- * - `inTurn` `[turn u53]`, then a whole other step. It gives the shard this turn, and executes that step. `busy`: the
- *   shard has another turn of the same round or a later one, and nothing was done.
+ * - `lastEpoch` changes nothing. Its number is the shard's {@link Epoch}.
+ * - `inEpoch` `[epoch u53]`, then a whole other step. It gives the shard this epoch, and executes that step. `busy`: the
+ *   shard has another epoch of the same round or a later one, and nothing was done.
  */
 const RESTORE_STEP = {
   begin: 1,
@@ -28,28 +28,28 @@ const RESTORE_STEP = {
   cancel: 4,
   check: 5,
   claim: 6,
-  lastTurn: 7,
-  inTurn: 8,
+  lastEpoch: 7,
+  inEpoch: 8,
 } as const
 
-/** Names one run of a restoration or a cancellation: its round times {@link TURNS_IN_ROUND}, plus a random part. */
-export type Turn = number
-export const NO_TURN: Turn = 0
-export const TURNS_IN_ROUND: number = 2 ** 30
+/** Names one run of a restoration or a cancellation: its round times {@link EPOCHS_IN_ROUND}, plus a random part. */
+export type Epoch = number
+export const NO_EPOCH: Epoch = 0
+export const EPOCHS_IN_ROUND: number = 2 ** 30
 
-export function roundOf(turn: Turn): number {
-  return Math.floor(turn / TURNS_IN_ROUND)
+export function roundOf(epoch: Epoch): number {
+  return Math.floor(epoch / EPOCHS_IN_ROUND)
 }
 
 /** Whether the body of a `restore` that begins at this position loads a part. */
 export function isLoading(command: Uint8Array, at: number): boolean {
-  return command[command[at] === RESTORE_STEP.inTurn ? at + 9 : at] === RESTORE_STEP.load
+  return command[command[at] === RESTORE_STEP.inEpoch ? at + 9 : at] === RESTORE_STEP.load
 }
 
-export type RestoreStep = PlainStep & { readonly turn?: Turn }
+export type RestoreStep = PlainStep & { readonly epoch?: Epoch }
 
 type PlainStep =
-  | { readonly type: 'lastTurn'; readonly backup: number }
+  | { readonly type: 'lastEpoch'; readonly backup: number }
   | { readonly type: 'begin'; readonly backup: number; readonly pausesQueues: boolean }
   | { readonly type: 'load'; readonly backup: number; readonly part: number; readonly frames: Uint8Array }
   | { readonly type: 'open'; readonly backup: number; readonly parts: number }
@@ -58,9 +58,9 @@ type PlainStep =
   | { readonly type: 'claim'; readonly backup: number }
 
 export function encodeRestore(writer: ByteWriter, step: RestoreStep): void {
-  if (step.turn !== undefined && step.turn !== NO_TURN) {
-    writer.u8(RESTORE_STEP.inTurn)
-    writer.u53(step.turn)
+  if (step.epoch !== undefined && step.epoch !== NO_EPOCH) {
+    writer.u8(RESTORE_STEP.inEpoch)
+    writer.u53(step.epoch)
   }
   writer.u8(RESTORE_STEP[step.type])
   writer.u53(step.backup)
@@ -76,13 +76,13 @@ export function encodeRestore(writer: ByteWriter, step: RestoreStep): void {
 export function readRestore(reader: ByteReader, end: number): RestoreStep | undefined {
   const step = reader.u8()
   const number = reader.u53()
-  if (step !== RESTORE_STEP.inTurn) return readStep(step, number, reader, end)
+  if (step !== RESTORE_STEP.inEpoch) return readStep(step, number, reader, end)
   const inner = readStep(reader.u8(), reader.u53(), reader, end)
-  return inner && { ...inner, turn: number }
+  return inner && { ...inner, epoch: number }
 }
 
 function readStep(step: number, backup: number, reader: ByteReader, end: number): PlainStep | undefined {
-  if (step === RESTORE_STEP.lastTurn) return { type: 'lastTurn', backup }
+  if (step === RESTORE_STEP.lastEpoch) return { type: 'lastEpoch', backup }
   if (step === RESTORE_STEP.begin) return { type: 'begin', backup, pausesQueues: reader.u8() === 1 }
   if (step === RESTORE_STEP.load) {
     return { type: 'load', backup, part: reader.u32(), frames: reader.raw(Math.max(0, end - reader.at)) }

@@ -18,6 +18,7 @@ export function writeFencingToken(writer: ByteWriter, token: string, operation: 
 export function readFenced(outer: Request): { readonly token: string; readonly request: Request } {
   const reader = new ByteReader(outer.bytes)
   const [token, operation] = [reader.text(KEY_LIMIT_BYTES), reader.u8()]
-  if (!FENCEABLE.has(operation)) throw malformed(`a request with the operation ${operation} cannot have a fencing token`)
+  if (!FENCEABLE.has(operation))
+    throw malformed(`a request with the operation ${operation} cannot have a fencing token`)
   return { token, request: { ...outer, operation, bytes: reader.raw(reader.remaining) } }
 }

@@ -166,7 +166,7 @@ export const OPERATION = {
   eventualTimed: 30,
   /** Begins a stream of the changes of an eventually consistent map; see `native/format/wire/eventual.ts`. */
   eventualWatch: 31,
-  /** A write of a map without a leader that needs a valid token; see `native/format/wire/fencing-token.ts`. From level 5 on. */
+  /** A write of a map without a leader that needs a valid token; see `fencing-token.ts`. From level 5 on. */
   fenced: 32,
   /** Like `command`, but a node takes it even without memory or disk space, because it ends work. From level 6 on. */
   relief: 33,

@@ -25,12 +25,13 @@ export class OperationCheck {
 }
 
 function flawOf(operation: Operation<unknown>): string | undefined {
-  const { state, link, parked, pause, turns = [], predecessor, sequence } = operation
+  const { state, link, parked, pause, laneEntries = [], predecessor, sequence } = operation
   if (state === 'new' || state === 'ready' || state === 'ended') return 'only a waiting one can be under way'
   if ((state === 'sent') !== (link !== undefined)) return 'exactly the sent ones have a link'
   if ((state === 'parked') !== (parked?.has(operation) === true)) return 'exactly the parked ones are in a set'
   if ((state === 'paused') !== (pause !== undefined)) return 'exactly the paused ones have a timer'
-  if (state === 'behind' && turns.every(({ previous }) => previous === undefined)) return 'it is first in its lanes'
+  if (state === 'behind' && laneEntries.every(({ previous }) => previous === undefined))
+    return 'it is first in its lanes'
   if (state === 'sent' && predecessor?.state === 'sent' && predecessor.number > operation.number)
     return 'it follows a later write'
   if (operation.source !== undefined && sequence === 0) return 'its session has given it no sequence'

@@ -40,7 +40,7 @@ function candidate(number: number, log: LockLog, terms: Terms): ReturnType<typeo
     pauseMs: PAUSE_MS,
     make(context, _, troupe) {
       const lock = NAMES[context.random.below(NAMES.length)] ?? NAMES[0]
-      return new Turn(lock, { troupe, context, log }).take(terms, 1 + context.random.below(8))
+      return new LockUse(lock, { troupe, context, log }).take(terms, 1 + context.random.below(8))
     },
   })
 }
@@ -52,7 +52,7 @@ function candidate(number: number, log: LockLog, terms: Terms): ReturnType<typeo
 function auditorOf(log: LockLog, terms: Terms): ReturnType<typeof auditor> {
   return auditor(log, async (troupe, context) => {
     for (const lock of NAMES) {
-      while (!(await new Turn(lock, { troupe, context, log }).take(terms, 1)));
+      while (!(await new LockUse(lock, { troupe, context, log }).take(terms, 1)));
       const found = await untilOk(context, () => troupe.map(registers).get(lock, { timeout: CALL_MS }))
       log.events.push({ type: 'final', place: `register ${lock}`, count: found?.value.count ?? 0 })
     }
@@ -60,7 +60,7 @@ function auditorOf(log: LockLog, terms: Terms): ReturnType<typeof auditor> {
 }
 
 /** A program's use of a lock, from the request to the release. */
-class Turn {
+class LockUse {
   readonly #share: Share
   readonly #parts: HoldParts
 

@@ -72,7 +72,7 @@ export const SETTLE_ROUTES: Routes = {
     },
     isAction: true,
     answer: async (services, call) => {
-      const settle = inTurn(settler(services, call))
+      const settle = inOrder(settler(services, call))
       const failures = call.body.map((read) =>
         settle(read).then(
           (): readonly UnsettledItem[] => [],
@@ -129,7 +129,7 @@ function checkOutcome(body: SettleBody, outcome: SettleBody['outcome'], names: r
 }
 
 /** Lets a settlement wait for the earlier ones that change one of its keys, with which it would otherwise conflict. */
-function inTurn(settle: (read: Read) => Promise<unknown>): (read: Read) => Promise<unknown> {
+function inOrder(settle: (read: Read) => Promise<unknown>): (read: Read) => Promise<unknown> {
   const latest = new Map<string, Promise<unknown>>()
   return (read) => {
     const keys = [...(read.plan?.set ?? []), ...(read.plan?.delete ?? [])].map(({ map, key }) => entryName(map, key))

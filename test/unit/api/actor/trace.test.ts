@@ -108,14 +108,14 @@ test('an actor that runs in a later turn of the event loop does not inherit the 
   const tracer = new Tracer({ clock, scheduler, random, exporter, service: 'shop', scopes: TRACE_SCOPES })
   const program = createProgram({ clock, scheduler, random, tracer })
   const seen = new Promise((resolve) => {
-    const turn = (): void => {
+    const runSlice = (): void => {
       busyMs += 1_000
       if (busyMs > 1_000) resolve(tracer.scope)
     }
     const scope = { traceId: '1'.repeat(32), spanId: '2'.repeat(16), isSampled: true, steps: 0 }
     void tracer.run(scope, async () => {
       program.turnTime()
-      for (const process of [{ turn }, { turn }]) program.schedule(process as Process)
+      for (const process of [{ runSlice }, { runSlice }]) program.schedule(process as Process)
       await new Promise((later) => setImmediate(() => setImmediate(later)))
     })
   })

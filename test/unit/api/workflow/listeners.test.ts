@@ -188,7 +188,7 @@ const nap = async (run: WorkflowRun): Promise<void> => {
 test.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
   ['an async function', (run) => Promise.race([approvals(run), nap(run)])],
   [
-    'a race of a later turn',
+    'a race of a later activation',
     async (run) => {
       const both = approvals(run)
       await run.step('ask', () => {})

@@ -20,8 +20,8 @@ import {
   writePage,
   writeWritten,
 } from '../../../format/wire/eventual.ts'
-import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import { FENCING_TOKENS } from '../../../format/wire/fencing-token.ts'
+import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import { Exchange, type ExchangePorts } from '../../protocol/eventual/exchange.ts'
 import { ExpiryTimer } from '../../protocol/eventual/expiry-timer.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
@@ -31,7 +31,7 @@ import { EventualReplica, type Time } from '../../protocol/eventual/replica.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { NodeMeters } from '../group/execution.ts'
-import { STALE_TOKEN, refusal, refusalOf } from '../stream/refusal.ts'
+import { refusal, refusalOf, STALE_TOKEN } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import { type JournalLog, LogJournal } from './log-journal.ts'
 import { WatchStreams } from './watch-streams.ts'

@@ -10,18 +10,18 @@ import type { GroupMachine } from '../../machine/machine.ts'
  */
 export type Evict = (bytes: number, urgentBytes?: number) => number
 
-/** How many bytes each group moves in its turn. */
-const TURN_BYTES = 1024 * 1024
+/** How many bytes each group moves at a time. */
+const QUANTUM_BYTES = 1024 * 1024
 
 /** @param machines returns the state machines of all running groups */
 export function newEvictor(machines: () => readonly Pick<GroupMachine, 'evict'>[]): Evict {
-  /** Counts the turns, so that all groups take part equally. */
-  let turn = 0
+  /** Goes round the groups, so that all take part equally. */
+  let cursor = 0
   const move = (bytes: number, withKeys: boolean): number => {
     const all = machines()
     let total = 0
     for (let idle = 0; total < bytes && idle < all.length; ) {
-      const moved = all[turn++ % all.length]?.evict(Math.min(bytes - total, TURN_BYTES), withKeys) ?? 0
+      const moved = all[cursor++ % all.length]?.evict(Math.min(bytes - total, QUANTUM_BYTES), withKeys) ?? 0
       total += moved
       idle = moved === 0 ? idle + 1 : 0
     }

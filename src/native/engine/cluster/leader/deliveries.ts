@@ -712,7 +712,7 @@ class Rotation {
   /** When the messages that wait for a prompt consumer go to a late one after all, and whether that time has come. */
   waitsUntil: LeaderMicros = NEVER
   hasWaited = false
-  #turn = 0
+  #cursor = 0
 
   /** @param opened called when the queue's rate limit allows the next message */
   constructor(queue: string, ports: TimerPorts, opened: (rotation: Rotation) => void) {
@@ -725,8 +725,8 @@ class Rotation {
     const { consumers } = this
     let lagging: Consumer | undefined
     for (let tried = 0; tried < consumers.length; tried++) {
-      this.#turn = (this.#turn + 1) % consumers.length
-      const consumer = consumers[this.#turn]
+      this.#cursor = (this.#cursor + 1) % consumers.length
+      const consumer = consumers[this.#cursor]
       if (consumer?.hasRoom !== true) continue
       if (!consumer.source.isLagging) return consumer
       if (this.#takes(consumer)) lagging ??= consumer

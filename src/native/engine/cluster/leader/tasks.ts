@@ -14,6 +14,7 @@ import type { Source } from '../stream/source.ts'
 import { Candidates } from './candidates.ts'
 import { Deliveries } from './deliveries.ts'
 import { Division } from './division.ts'
+import { EphemeralLeases } from './ephemeral-leases.ts'
 import { FollowUpRunner } from './follow-ups.ts'
 import { IntentKeeper } from './intents.ts'
 import type { LeaderPorts } from './leader-time.ts'
@@ -21,7 +22,6 @@ import { LeaseKeeper } from './leases.ts'
 import { OutboxRelay, type ShardSender } from './outbox-relay.ts'
 import { Planner } from './planner.ts'
 import { Subscriptions } from './subscriptions.ts'
-import { EphemeralLeases } from './ephemeral-leases.ts'
 
 export interface LeaderTaskPorts extends LeaderPorts {
   readonly machine: Machine

@@ -36,7 +36,7 @@ export class Bridge {
   #cutSince: Millis | undefined
   /** The last term that this node has led, and since when. */
   #led: { readonly term: Term; readonly since: Millis } | undefined
-  #turn = 0
+  #cursor = 0
 
   constructor(ports: BridgePorts) {
     this.#ports = ports
@@ -57,7 +57,7 @@ export class Bridge {
     if (clock.now() - this.#cutSince < CUT_MS) return true
     this.#cutSince = clock.now()
     const voters = core.configuration.incoming.filter((node) => node !== self && liveness.isInContact(node))
-    const to = voters[this.#turn++ % voters.length]
+    const to = voters[this.#cursor++ % voters.length]
     if (to !== undefined) this.#ports.requests.tell(to, { type: 'bridge', node: self, to, digest: digestOf(groups) })
     return true
   }

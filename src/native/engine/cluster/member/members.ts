@@ -24,7 +24,7 @@ import { changeMoves, planOf, refusePaused } from './moves.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
 import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
 import { isRangeReport, type MemberRequest, type StopRequest } from './request.ts'
-import { type MemberHealth, entryOf, type RoleSettings, withoutGone, withRoles } from './roles.ts'
+import { entryOf, type MemberHealth, type RoleSettings, withoutGone, withRoles } from './roles.ts'
 
 export interface MembersPorts
   extends RoleSettings,
@@ -544,7 +544,8 @@ function checkStandings(
   const least = Math.min(...rivals.map(standingOf))
   const [successor] = successors
   if (successor === undefined || successors.some((voter) => standingOf(voter) === least)) return
-  const reason = standingOf(successor) === STANDING.outsideZone ? 'is outside the `leaderZone`' : 'is slow, or was lately'
+  const reason =
+    standingOf(successor) === STANDING.outsideZone ? 'is outside the `leaderZone`' : 'is slow, or was lately'
   throw new TroupeError(
     'CONFLICT',
     `${successor} ${reason}, so it would hand the shards on: choose another node, or move single shards with \`--shard\``,

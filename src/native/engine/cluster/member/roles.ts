@@ -93,7 +93,9 @@ function chooseVoters(
   const missing = members
     .filter((member) => hasSeat(member) && !fit.includes(member))
     .sort((one, other) => silentMs(one.node as NodeId) - silentMs(other.node as NodeId))
-  const successors = inLine(fit.filter((member) => !hasSeat(member) && (choosesRoles || !isAway(member.node as NodeId))))
+  const successors = inLine(
+    fit.filter((member) => !hasSeat(member) && (choosesRoles || !isAway(member.node as NodeId))),
+  )
   // A stand-by with a copy takes a vote at once, because no data moves.
   const ready = successors.filter((member) => keepsCopy(member, health))
   const late = need === undefined ? overdue(missing, state, health) : missing

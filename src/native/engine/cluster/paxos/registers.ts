@@ -34,7 +34,7 @@ import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
 import type { Voters } from '../../protocol/raft/quorum.ts'
 import { readAcceptors, readPaxosMessage, writeAcceptors, writePaxosMessage } from '../../wire/paxos.ts'
 import type { AcceptorReport } from '../member/request.ts'
-import { STALE_TOKEN, refusal } from '../stream/refusal.ts'
+import { refusal, STALE_TOKEN } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
 export interface RegistersPorts extends TimePorts {

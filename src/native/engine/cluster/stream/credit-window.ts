@@ -36,7 +36,7 @@ export class CreditWindow {
   readonly #urgent = new Map<Member, number>()
   /** How often a stream with a priority has overtaken another one. */
   #overtaken = 0
-  #turn: Member | undefined
+  #served: Member | undefined
   /**
    * The stream that has last told the client that more messages wait, until it takes that back. New credit does not end
    * this: the client may have sent the credit before it heard the stream, and would keep all its credit here for ever.
@@ -74,7 +74,7 @@ export class CreditWindow {
     this.#unsettled++
     this.#bytes += bytes
     // The next message of this stream may have a lower priority than one that waits in another.
-    if (this.#urgent.size > 0) this.#turn = undefined
+    if (this.#urgent.size > 0) this.#served = undefined
   }
 
   /** Notes that this many messages are settled, or do not count any more. */
@@ -84,7 +84,7 @@ export class CreditWindow {
   }
 
   hasRoomFor(member: Member): boolean {
-    return this.#hasRoom() && (this.#waiting.size === 0 || this.#turn === member)
+    return this.#hasRoom() && (this.#waiting.size === 0 || this.#served === member)
   }
 
   isWaiting(member: Member): boolean {
@@ -107,11 +107,11 @@ export class CreditWindow {
       const [longest] = this.#waiting
       if (longest === undefined) break
       const next = this.#urgent.size === 0 ? longest : this.#takeUrgent(longest)
-      this.#turn = next
+      this.#served = next
       this.#waiting.delete(next)
       next.serve()
     }
-    this.#turn = undefined
+    this.#served = undefined
     if (this.#waiting.size > 0) this.#tell()
     else if (this.#hasRoom()) {
       this.#told?.tellNoneWaits()

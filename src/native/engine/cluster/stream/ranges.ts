@@ -66,10 +66,10 @@ function insert<Item extends KeyRange>(node: Subtree<Item>, fresh: Node<Item>): 
   if (node === undefined) return fresh
   if (order(fresh.item, fresh.serial, node) < 0) {
     node.left = insert(node.left, fresh)
-    if (node.left.priority > node.priority) return turnRight(node, node.left)
+    if (node.left.priority > node.priority) return rotateRight(node, node.left)
   } else {
     node.right = insert(node.right, fresh)
-    if (node.right.priority > node.priority) return turnLeft(node, node.right)
+    if (node.right.priority > node.priority) return rotateLeft(node, node.right)
   }
   return measured(node)
 }
@@ -94,13 +94,13 @@ function joined<Item extends KeyRange>(left: Subtree<Item>, right: Subtree<Item>
   return measured(right)
 }
 
-function turnRight<Item extends KeyRange>(node: Node<Item>, left: Node<Item>): Node<Item> {
+function rotateRight<Item extends KeyRange>(node: Node<Item>, left: Node<Item>): Node<Item> {
   node.left = left.right
   left.right = measured(node)
   return measured(left)
 }
 
-function turnLeft<Item extends KeyRange>(node: Node<Item>, right: Node<Item>): Node<Item> {
+function rotateLeft<Item extends KeyRange>(node: Node<Item>, right: Node<Item>): Node<Item> {
   node.right = right.left
   right.left = measured(node)
   return measured(right)

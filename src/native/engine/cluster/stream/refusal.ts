@@ -113,4 +113,7 @@ export function unknownOperation(operation: number): Uint8Array {
   return refusal('UNSUPPORTED', message)
 }
 
-export const STALE_TOKEN: Uint8Array = refusal('FENCED', 'another run has taken over, or has ended: let that one finish')
+export const STALE_TOKEN: Uint8Array = refusal(
+  'FENCED',
+  'another run has taken over, or has ended: let that one finish',
+)

@@ -37,13 +37,13 @@ class Lanes {
   /** The priority in whose ring (the keys that take turns) the lane is, plus one; 0 for none. */
   ring: Uint8Array = new Uint8Array(0)
   /**
-   * For each priority, the keys in the order of their turns. The rank of a key is the number of its turn; 0 for a key
+   * For each priority, the keys in round-robin order. The rank of a key is its place in that order; 0 for a key
    * that has none yet.
    */
   readonly rings: Lines = new Lines()
-  /** The turn (the place among the keys that take turns) that the key had when its last message was held. */
-  heldTurn: Float64Array = new Float64Array(0)
-  /** How many more deliveries the key gets in the turn that it has begun; 0 if its next delivery begins a new turn. */
+  /** The rank that the key had when its last message was held. */
+  heldRank: Float64Array = new Float64Array(0)
+  /** How many more deliveries the key gets in the round that it has begun; 0 if its next delivery begins a new round. */
   left: Uint16Array = new Uint16Array(0)
   heldLeft: Uint16Array = new Uint16Array(0)
   readonly throttled: Map<number, HeapEntry<number>> = new Map()
@@ -57,7 +57,7 @@ class Lanes {
   grow(capacity: number): void {
     this.held = resized(this.held, new Uint32Array(capacity))
     this.ring = resized(this.ring, new Uint8Array(capacity))
-    this.heldTurn = resized(this.heldTurn, new Float64Array(capacity))
+    this.heldRank = resized(this.heldRank, new Float64Array(capacity))
     this.left = resized(this.left, new Uint16Array(capacity))
     this.heldLeft = resized(this.heldLeft, new Uint16Array(capacity))
   }
@@ -100,7 +100,7 @@ export class DeliveryOrder {
   readonly #lanes: Lanes = new Lanes()
   /** Whether a message with a priority has ever waited. */
   #hasPriorities = false
-  #turns = 0
+  #lastRank = 0
   #deliveries = 0
   readonly #notices: LeaderNotices
 
@@ -126,7 +126,7 @@ export class DeliveryOrder {
     const priority = this.#priorityOf(slot)
     if (priority > 0) this.#hasPriorities = true
     if (key === NO_KEY) {
-      lines.insert(priority, slot, ++this.#turns)
+      lines.insert(priority, slot, ++this.#lastRank)
       return
     }
     this.#makeRoom(key)
@@ -170,8 +170,8 @@ export class DeliveryOrder {
     place[slot] = PLACE.held
     this.held++
     if (key === NO_KEY) return true
-    const { heldTurn, heldLeft, left, rings } = this.#lanes
-    heldTurn[key] = rings.rankOf(key)
+    const { heldRank, heldLeft, left, rings } = this.#lanes
+    heldRank[key] = rings.rankOf(key)
     heldLeft[key] = required(left[key], 'a lane')
     this.#count(key, 1)
     this.#refresh(key)
@@ -194,9 +194,9 @@ export class DeliveryOrder {
       lines.insert(this.#priorityOf(slot), slot, lines.rankOf(slot))
       return
     }
-    const { ring, rings, heldTurn, left, heldLeft } = this.#lanes
+    const { ring, rings, heldRank, left, heldLeft } = this.#lanes
     lines.insert(LANES + key, slot, this.#rankOf(slot))
-    if (ring[key] === 0) rings.setRank(key, required(heldTurn[key], 'a lane'))
+    if (ring[key] === 0) rings.setRank(key, required(heldRank[key], 'a lane'))
     left[key] = required(heldLeft[key], 'a lane')
     this.#refresh(key)
   }
@@ -282,16 +282,16 @@ export class DeliveryOrder {
   #takeFrom(key: number): number {
     const lanes = this.#lanes
     const slot = this.#take(LANES + key)
-    const turn = lanes.rings.rankOf(key)
+    const rank = lanes.rings.rankOf(key)
     this.#count(key, 1)
-    lanes.heldTurn[key] = turn
+    lanes.heldRank[key] = rank
     lanes.leaveRing(key)
     if (this.#weights !== undefined) {
       const left = required(lanes.left[key], 'a lane')
       const leaves = left > 0 ? left - 1 : (this.#weights.get(this.#messages.keys.name(key)) ?? 1) - 1
       lanes.heldLeft[key] = left
       lanes.left[key] = leaves
-      if (leaves > 0) lanes.rings.setRank(key, turn)
+      if (leaves > 0) lanes.rings.setRank(key, rank)
     }
     this.#refresh(key)
     return slot
@@ -350,11 +350,11 @@ export class DeliveryOrder {
     }
     const ring = first === -1 || this.#isBlocked(key, first) ? 0 : this.#priorityOf(first) + 1
     if (ring === lanes.ring[key]) return
-    const turn = lanes.rings.rankOf(key)
+    const rank = lanes.rings.rankOf(key)
     lanes.leaveRing(key)
     if (ring === 0) return
     lanes.ring[key] = ring
-    lanes.rings.insert(ring - 1, key, turn === 0 ? ++this.#turns : turn)
+    lanes.rings.insert(ring - 1, key, rank === 0 ? ++this.#lastRank : rank)
   }
 
   #isBlocked(key: number, first: number): boolean {
@@ -366,7 +366,7 @@ export class DeliveryOrder {
 
   /**
    * Whether the key's rate, or a hold, keeps its messages back. If so, the key is throttled until the rate admits one,
-   * and keeps its turn.
+   * and keeps its rank.
    */
   #throttle(key: number, now: LeaderMicros): boolean {
     if (key === NO_KEY || (this.#settings.keyRate === Number.POSITIVE_INFINITY && this.rates.holds.isEmpty))
@@ -375,9 +375,9 @@ export class DeliveryOrder {
     const opensAt = this.rates.opensAt(this.#messages.keys.name(key), now)
     if (opensAt <= now) return false
     throttled.set(key, openings.add(key, opensAt))
-    const turn = rings.rankOf(key)
+    const rank = rings.rankOf(key)
     this.#refresh(key)
-    rings.setRank(key, turn)
+    rings.setRank(key, rank)
     return true
   }
 

@@ -47,10 +47,10 @@ function revisionsOf(batch: BatchReader, state: CalmState, time: LeaderMicros): 
     if (count === 0) return undefined
     const last = head.kind === COMMAND.bundle ? head.sequence + count : head.sequence
     const before = sequences?.get(head.session)
-    const isInTurn =
+    const isInOrder =
       !takePredecessor(head, predecessor) ||
       (before === undefined ? sessions.hasTaken(head.session, predecessor) : predecessor.sequence === before)
-    if (!isInTurn || head.sequence <= (before ?? 0) || !sessions.areNew(head, last, time)) return undefined
+    if (!isInOrder || head.sequence <= (before ?? 0) || !sessions.areNew(head, last, time)) return undefined
     revision += count
     if (revisions.push(revision) === batch.count) return revisions
     sequences ??= new Map()

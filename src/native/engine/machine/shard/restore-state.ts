@@ -2,7 +2,7 @@
 
 import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { NO_TURN, type Turn } from '../../../format/command/restore.ts'
+import { type Epoch, NO_EPOCH } from '../../../format/command/restore.ts'
 
 export interface RestoreState {
   /** The id of the backup that is being restored; 0 for none. */
@@ -20,7 +20,7 @@ export interface RestoreState {
    */
   readonly claimed: number
   /** The run that may restore the shard, or cancel that. */
-  readonly turn: Turn
+  readonly epoch: Epoch
   /** How much more this shard's time leads its calendar than that in the backup did. `savedAt` includes it. */
   readonly shift: LeaderMicros
 }
@@ -32,7 +32,7 @@ export const NOT_RESTORED: RestoreState = {
   pausesQueues: false,
   done: 0,
   claimed: 0,
-  turn: NO_TURN,
+  epoch: NO_EPOCH,
   shift: 0,
 }
 
@@ -41,13 +41,13 @@ export const NOT_RESTORED: RestoreState = {
  * can read its snapshots.
  */
 export function writeRestoreState(writer: ByteWriter, state: RestoreState): void {
-  if (state.backup === 0 && state.done === 0 && state.claimed === 0 && state.turn === NO_TURN) return
+  if (state.backup === 0 && state.done === 0 && state.claimed === 0 && state.epoch === NO_EPOCH) return
   writer.u53(state.backup)
   writer.u32(state.parts)
   writer.u53(state.savedAt)
   writer.u8(state.pausesQueues ? 1 : 0)
   writer.u53(state.done)
-  const optional = [state.claimed, state.turn, state.shift]
+  const optional = [state.claimed, state.epoch, state.shift]
   for (const number of optional.slice(0, optional.findLastIndex((one) => one !== 0) + 1)) writer.u53(number)
 }
 
@@ -56,5 +56,5 @@ export function readRestoreState(reader: ByteReader): RestoreState {
   const [backup, parts, savedAt] = [reader.u53(), reader.u32(), reader.u53()]
   const [pausesQueues, done] = [reader.u8() === 1, reader.u53()]
   const optional = (): number => (reader.remaining === 0 ? 0 : reader.u53())
-  return { backup, parts, savedAt, pausesQueues, done, claimed: optional(), turn: optional(), shift: optional() }
+  return { backup, parts, savedAt, pausesQueues, done, claimed: optional(), epoch: optional(), shift: optional() }
 }

@@ -64,19 +64,19 @@ export class ShardRestore {
   }
 
   run(step: RestoreStep, at: At): Outcome {
-    const present = this.state.turn
-    const { turn = present } = step
-    if ((step.turn !== undefined || step.type === 'lastTurn') && at.level < LEVEL_0_4)
+    const present = this.state.epoch
+    const { epoch = present } = step
+    if ((step.epoch !== undefined || step.type === 'lastEpoch') && at.level < LEVEL_0_4)
       return answer(STATUS.unsupported, 0)
-    if (turn !== present && roundOf(turn) <= roundOf(present)) return answer(STATUS.busy, 0)
+    if (epoch !== present && roundOf(epoch) <= roundOf(present)) return answer(STATUS.busy, 0)
     const outcome = this.#execute(step, at)
-    this.state = { ...this.state, turn }
+    this.state = { ...this.state, epoch }
     return outcome
   }
 
   #execute(step: RestoreStep, { time, level }: At): Outcome {
-    const { done, turn } = this.state
-    if (step.type === 'lastTurn') return answer(STATUS.ok, turn)
+    const { done, epoch } = this.state
+    if (step.type === 'lastEpoch') return answer(STATUS.ok, epoch)
     if (step.type === 'cancel') return this.#cancel(step.backup)
     if (step.backup === 0) throw malformed('the id of a backup must not be 0')
     const isDone = !this.isClosed && step.backup === done

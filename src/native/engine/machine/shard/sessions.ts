@@ -87,11 +87,11 @@ export class ShardSessions {
     const head = unconditionalHead(command)
     if (head === undefined || !isDated(head.sequence, level)) return false
     const predecessor = { sequence: 0, needsRoom: false }
-    const isInTurn =
+    const isInOrder =
       !takePredecessor(head, predecessor) ||
       (level >= LEVEL_0_4 &&
         (willTake(head.session, predecessor.sequence) || this.dated.hasTaken(head.session, predecessor)))
-    return isInTurn && this.dated.willAdmit(head, time)
+    return isInOrder && this.dated.willAdmit(head, time)
   }
 
   /** Decides the outcome of a command: if the command has not run yet, it never will. */

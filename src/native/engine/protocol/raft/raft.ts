@@ -186,7 +186,7 @@ export class Raft implements Core<RaftMessage, RaftRequest, RaftOutput, RaftWrit
     const replica = this.#replica
     const contradiction = contradictionOf(replica, from, message)
     if (contradiction !== undefined) throw malformed(contradiction)
-    this.#turn(now)
+    this.#noteInput(now)
     const { recovery } = replica
     if (recovery !== undefined && !recovery.hasTerm) recoveryReceives(replica, recovery, from, message)
     else if (message.term < replica.term) this.#receiveStale(from, message)
@@ -194,7 +194,7 @@ export class Raft implements Core<RaftMessage, RaftRequest, RaftOutput, RaftWrit
   }
 
   submit(request: RaftRequest, now: Millis): void {
-    this.#turn(now)
+    this.#noteInput(now)
     const replica = this.#replica
     if (request.type === 'compact') this.#compact(request.upTo)
     else if (request.type === 'install-snapshot') onInstallSnapshot(replica, request)
@@ -247,7 +247,7 @@ export class Raft implements Core<RaftMessage, RaftRequest, RaftOutput, RaftWrit
     return replica.outbox.take()
   }
 
-  #turn(now: Millis): void {
+  #noteInput(now: Millis): void {
     this.#dirty = true
     if (now > this.#replica.now) this.#replica.now = now
   }

@@ -37,14 +37,14 @@ interface Scope {
 /** A call of a combinator, or of `run.race`. */
 interface Group {
   readonly method: Combinator | 'run.race'
-  readonly turn: number
+  readonly activation: number
   readonly members: readonly Promise<unknown>[]
   /** The members that have settled while the group was undecided. */
   readonly seen: Set<Promise<unknown>>
   promise?: Promise<unknown>
   isDecided: boolean
-  /** The turn in which the group was decided. */
-  lastTurn?: number
+  /** The activation in which the group was decided. */
+  lastActivation?: number
   /** Whether a `Promise.all` has rejected in truth, and as far as Troupe can see. */
   hasRejected: boolean
   seemsRejected: boolean
@@ -107,10 +107,10 @@ export class Model implements Host {
   readonly #overdue: { at: number; happen: () => void }[] = []
   readonly #agenda: { at: number; happen: () => void }[] = []
   readonly #undone: string[] = []
-  /** The turns in which the code has made a call. */
-  readonly #busyTurns = new Set<number | undefined>()
+  /** The activations in which the code has made a call. */
+  readonly #busyActivations = new Set<number | undefined>()
   #now = 0
-  #turn = 0
+  #activation = 0
 
   async execute(program: Program): Promise<Outcome> {
     for (const each of program.happenings)
@@ -123,7 +123,7 @@ export class Model implements Host {
     for (;;) {
       await microtasks()
       if (outcome !== undefined) return outcome
-      this.#turn++
+      this.#activation++
       if (this.#giveSignal()) continue
       const event = this.#agenda.shift()
       if (event === undefined) throw new Error('the model has no event left')
@@ -222,7 +222,7 @@ export class Model implements Host {
     const call = (begin: (call: Call) => void): Promise<unknown> => {
       const made = new Call(scope)
       this.#calls.set(made.promise, made)
-      this.#busyTurns.add(this.#turn)
+      this.#busyActivations.add(this.#activation)
       if (isCancelled(scope)) made.end(failure('CANCELLED'))
       else begin(made)
       return made.promise
@@ -268,7 +268,7 @@ export class Model implements Host {
       seemsLost: false,
       isReplaced: false,
     }
-    const group: Group = { method, members, turn: this.#turn, seen: new Set(), ...flags }
+    const group: Group = { method, members, activation: this.#activation, seen: new Set(), ...flags }
     this.#groups.push(group)
     let left = members.length
     for (const member of members) {
@@ -279,7 +279,7 @@ export class Model implements Host {
         const goesOn = method === 'allSettled' || method === (isError ? 'any' : 'all')
         if (--left > 0 && goesOn) return
         group.isDecided = true
-        group.lastTurn = this.#turn
+        group.lastActivation = this.#activation
         group.seemsRejected = isError
         decided(member)
       }
@@ -334,7 +334,7 @@ export class Model implements Host {
   #nextRace(all: Group): Group | undefined {
     return this.#groups
       .slice(this.#groups.indexOf(all))
-      .filter((group) => isRace(group) && group.turn === all.turn)
+      .filter((group) => isRace(group) && group.activation === all.activation)
       .find((race) => this.#scopeOf(race) === this.#scopeOf(all))
   }
 
@@ -355,7 +355,9 @@ export class Model implements Host {
       (group) => group !== next && group.method === 'all' && !group.isReplaced && namesOf(group) === names,
     )
     // If the code goes on when a loser completes, then it seems to have read that loser.
-    const losers = earlier.filter((all) => all.hasRejected || (all.hasLost && !this.#busyTurns.has(all.lastTurn)))
+    const losers = earlier.filter(
+      (all) => all.hasRejected || (all.hasLost && !this.#busyActivations.has(all.lastActivation)),
+    )
     const isShown = (all: Group): boolean =>
       all.members.length === this.#returned.get(all.promise as Promise<unknown>)?.length &&
       (all.hasRejected || all.hasLost) === (all.seemsRejected || all.seemsLost)

@@ -12,8 +12,8 @@ import { CopyWindow } from './copy-window.ts'
 /** The frames of one stream keep their order. */
 export type CopyStream = GroupId | 'eventual'
 
-/** A stream ends its turn with the frame that reaches this many bytes. */
-const TURN_BYTES = 256 * 1024
+/** A stream ends its quantum with the frame that reaches this many bytes. */
+const QUANTUM_BYTES = 256 * 1024
 /** From this many waiting bytes on, each group adds an append only when its last one is confirmed. */
 const CROWDED_BYTES = 8 * 2 ** 20
 /** The most bytes that wait, and the longest frame. */
@@ -25,10 +25,10 @@ export class CopySender {
   readonly #clock: Clock
   readonly #window: CopyWindow
   readonly #writer = new ByteWriter()
-  /** The unsent bytes of each stream's frames. It is the turn of the first stream. */
+  /** The unsent bytes of each stream's frames. The first stream sends next. */
   readonly #waiting = new Map<CopyStream, Uint8Array[]>()
   #waitingBytes = 0
-  #turnBytes = 0
+  #quantumBytes = 0
 
   /**
    * A sender for which nothing waits.
@@ -71,23 +71,23 @@ export class CopySender {
     if (this.#waiting.size === 0) return
     // A stream that goes to the end of the map comes up again in this loop.
     for (const [stream, frames] of this.#waiting) {
-      if (!this.#takeTurn(frames)) return
-      this.#turnBytes = 0
+      if (!this.#sendQuantum(frames)) return
+      this.#quantumBytes = 0
       this.#waiting.delete(stream)
       if (frames.length > 0) this.#waiting.set(stream, frames)
     }
   }
 
-  /** Returns whether the turn has ended. */
-  #takeTurn(frames: Uint8Array[]): boolean {
+  /** Returns whether the quantum has ended. */
+  #sendQuantum(frames: Uint8Array[]): boolean {
     for (let frame = frames[0]; frame !== undefined; frame = frames[0]) {
       const rest = this.#sendParts(frame)
       this.#waitingBytes -= frame.length - rest.length
-      this.#turnBytes += frame.length - rest.length
+      this.#quantumBytes += frame.length - rest.length
       frames[0] = rest
       if (rest.length > 0) return false
       frames.shift()
-      if (this.#turnBytes >= TURN_BYTES) break
+      if (this.#quantumBytes >= QUANTUM_BYTES) break
     }
     return true
   }

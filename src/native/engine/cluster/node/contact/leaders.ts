@@ -42,7 +42,10 @@ export interface Led {
 
 /** The peers as this node sees them: whether they are alive, whether they are ready, and which should lead. */
 interface Peers {
-  readonly leaderPlacement: Pick<LeaderPlacement, 'successorOf' | 'hub' | 'isSlow' | 'keeps' | 'preferred' | 'standingOf'>
+  readonly leaderPlacement: Pick<
+    LeaderPlacement,
+    'successorOf' | 'hub' | 'isSlow' | 'keeps' | 'preferred' | 'standingOf'
+  >
   readonly liveness: NodeLiveness
   readonly readiness: Readiness
 }
@@ -65,8 +68,8 @@ export class Leaders {
   /** The replica that was last asked to take over, for each group that this node leads. */
   readonly #asked = new Map<GroupId, NodeId>()
   readonly #pausedSince = new Map<GroupId, Millis>()
-  #turn = 0
-  #metaTurn = 0
+  #cursor = 0
+  #metaCursor = 0
   /** Whether this node is about to stop, so that only `handOver` moves its leaderships. */
   isDraining = false
 
@@ -103,7 +106,7 @@ export class Leaders {
     if (leader !== undefined && leader !== this.#self && this.#liveness.isInContact(leader)) return leader
     const replicas = this.#groups.placed(id)?.replicas ?? []
     const asked = replicas.filter((node) => node !== this.#self && this.#liveness.isInContact(node))
-    return asked[this.#turn % asked.length]
+    return asked[this.#cursor % asked.length]
   }
 
   /**
@@ -123,7 +126,7 @@ export class Leaders {
     const leader = this.relayFor(META_GROUP)
     if (this.#groups.level < LEVEL_0_2 || (leader !== undefined && this.#readiness.leadsMeta(leader))) return leader
     const others = this.#groups.members.filter((node) => node !== this.#self && this.#liveness.isInContact(node))
-    return others[this.#metaTurn++ % others.length]
+    return others[this.#metaCursor++ % others.length]
   }
 
   /**
@@ -141,7 +144,7 @@ export class Leaders {
       else this.#hints.set(id, hint)
     }
     // Ask another replica next time, because the replica that was asked, or this node, may be cut off from the leader.
-    if (leader === '' || !this.#liveness.isInContact(hint)) this.#turn++
+    if (leader === '' || !this.#liveness.isInContact(hint)) this.#cursor++
   }
 
   /** Like `hinted`, for the group that owns a shard. */

@@ -26,7 +26,12 @@ function attached(shard: Shard): string[] {
     piece: nothing,
     section: (type, section) => {
       if (type === TABLE.lease)
-        readLeases(section, { ...sink, followUp: nothing, ephemeral: nothing, attached: (_, { key }) => keys.push(key) })
+        readLeases(section, {
+          ...sink,
+          followUp: nothing,
+          ephemeral: nothing,
+          attached: (_, { key }) => keys.push(key),
+        })
       else section.raw(section.remaining)
     },
   })

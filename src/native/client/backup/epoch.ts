@@ -8,12 +8,12 @@ import { COMMAND, type CommandReply, decodeCommandReply } from '../../format/com
 import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { MARK_COMMAND, writeMark } from '../../format/command/map-mark.ts'
 import {
+  EPOCHS_IN_ROUND,
+  type Epoch,
   encodeRestore,
-  NO_TURN,
+  NO_EPOCH,
   type RestoreStep,
   roundOf,
-  TURNS_IN_ROUND,
-  type Turn,
 } from '../../format/command/restore.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { listRangedMaps } from '../map/list.ts'
@@ -24,7 +24,7 @@ import { Operation, SendAgain } from '../route/operation.ts'
 import { type ChangeEffect, changePart } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 
-/** Range shards keep the turn as the step of this map's mark, because they pass their marks on with their keys. */
+/** Range shards keep the epoch as the step of this map's mark, because they pass their marks on with their keys. */
 const MARKED = 'troupe/restore'
 const ALL = { from: '', until: '' }
 
@@ -42,32 +42,32 @@ const MARK = idempotentVerb(MARK_COMMAND.mark, encodeValue, (bytes): void => {
   if (status !== 'ok') throw status === 'fenced' ? overtaken() : refusal(status, revision)
 })
 
-export class RestoreTurn {
-  /** {@link NO_TURN} until all nodes run version 0.4.0. Nothing is fenced then. */
-  readonly number: Turn
+export class RestoreEpoch {
+  /** {@link NO_EPOCH} until all nodes run version 0.4.0. Nothing is fenced then. */
+  readonly number: Epoch
   readonly #router: Router
   readonly #shards: MigrationShards
   readonly #options: CallOptions
   #isTaken = false
   #inRanges: Promise<void> | undefined
 
-  /** Returns the turn after the present one. Nobody can take it once another run has taken one. */
-  static async next(router: Router, options: CallOptions): Promise<RestoreTurn> {
+  /** Returns the epoch after the present one. Nobody can take it once another run has taken one. */
+  static async next(router: Router, options: CallOptions): Promise<RestoreEpoch> {
     await router.whenReady(options)
-    const none = new RestoreTurn(router, NO_TURN, options)
+    const none = new RestoreEpoch(router, NO_EPOCH, options)
     if (router.sessions.level < LEVEL_0_4) return none
-    const round = roundOf((await none.step(0, { type: 'lastTurn', backup: 1 })).revision) + 1
-    return new RestoreTurn(router, round * TURNS_IN_ROUND + (randomId(router.random) % TURNS_IN_ROUND), options)
+    const round = roundOf((await none.step(0, { type: 'lastEpoch', backup: 1 })).revision) + 1
+    return new RestoreEpoch(router, round * EPOCHS_IN_ROUND + (randomId(router.random) % EPOCHS_IN_ROUND), options)
   }
 
-  constructor(router: Router, number: Turn, options: CallOptions) {
+  constructor(router: Router, number: Epoch, options: CallOptions) {
     this.number = number
     this.#router = router
     this.#shards = new MigrationShards(router)
     this.#options = options
   }
 
-  /** Ends all earlier turns, and resolves with the answers of the hash shards. The first one decides between two runs. */
+  /** Ends all earlier epochs, and resolves with the answers of the hash shards. The first one decides between two runs. */
   async take(check: RestoreStep): Promise<readonly CommandReply[]> {
     this.#isTaken = true
     await this.confirm()
@@ -78,12 +78,12 @@ export class RestoreTurn {
 
   /** Rejects with `FENCED` if a later run has begun. */
   async confirm(): Promise<void> {
-    if (this.number !== NO_TURN) await this.step(0, { type: 'lastTurn', backup: 1 })
+    if (this.number !== NO_EPOCH) await this.step(0, { type: 'lastEpoch', backup: 1 })
   }
 
   step(shard: number, step: RestoreStep): Promise<CommandReply> {
-    const turn = this.#isTaken ? this.number : NO_TURN
-    return this.#router.ask(RESTORE, shard, this.#options, (writer) => encodeRestore(writer, { ...step, turn }))
+    const epoch = this.#isTaken ? this.number : NO_EPOCH
+    return this.#router.ask(RESTORE, shard, this.#options, (writer) => encodeRestore(writer, { ...step, epoch }))
   }
 
   inAll(step: RestoreStep): Promise<readonly CommandReply[]> {
@@ -100,7 +100,7 @@ export class RestoreTurn {
         writer.u53(this.number)
       },
     }
-    const value = this.#router.bodies.transaction([...(this.number === NO_TURN ? [] : [fence]), changePart(change)])
+    const value = this.#router.bodies.transaction([...(this.number === NO_EPOCH ? [] : [fence]), changePart(change)])
     try {
       await this.#router.submit(new Operation(TRANSACTION, { map: change.map, key: change.key, value }), this.#options)
     } catch (error) {
@@ -123,7 +123,7 @@ export class RestoreTurn {
       )
     const take = async (): Promise<void> => {
       await this.#shards.ranged.whenReady(this.#options)
-      if (this.number !== NO_TURN) await this.#shards.inRangeShards(this.#options, mark)
+      if (this.number !== NO_EPOCH) await this.#shards.inRangeShards(this.#options, mark)
       // A later run may have found no range shard to mark.
       await this.confirm()
     }

@@ -1,8 +1,8 @@
-/** The turn of a run that keeps losing its program. It lasts until the run makes progress. See decision 114. */
+/** The permit of a run that keeps losing its program. It lasts until the run makes progress. See decision 114. */
 
 import type { Millis, Timer } from '../../../base/time.ts'
 import { SUSPECT_LOSSES } from '../../../contract/convention/message.ts'
-import { byRank, type Turn } from '../../message/solitude.ts'
+import { byRank, type Permit } from '../../message/solitude.ts'
 import type { Draft } from '../history/draft.ts'
 import type { RunLog } from '../history/run-log.ts'
 import type { RunHost } from '../run/host.ts'
@@ -12,14 +12,14 @@ const MOST_MS: Millis = 60_000
 /** A run that has crashed alone lets the others join the line first. */
 const BEHIND_MS: Millis = 1000
 
-export class RunTurn {
+export class RunPermit {
   /** Whether the history has the record by which a crash counts against the run. */
   hasBegun = false
-  /** Resolves when the turn has begun or ended. */
+  /** Resolves when the permit is given or has ended. */
   readonly awaited: Promise<void>
   #resolve: (() => void) | undefined
   readonly #timer: Timer
-  #turn: Turn | undefined
+  #permit: Permit | undefined
   #isOver = false
 
   /** @param isRecorded whether this program has added that record when it took the run over */
@@ -40,7 +40,7 @@ export class RunTurn {
     }
     const given = (): void => void log.write({ plan }).then(recorded, (error: unknown) => host.broke(log, error))
     this.#timer = scheduler.at(clock.now() + (rank > 0 ? BEHIND_MS : 0), () => {
-      this.#turn = solitude.ask(rank, given, byRank(MOST_MS, rank))
+      this.#permit = solitude.ask(rank, given, byRank(MOST_MS, rank))
     })
   }
 
@@ -48,6 +48,6 @@ export class RunTurn {
     this.#isOver = true
     this.#resolve?.()
     this.#timer.cancel()
-    this.#turn?.end()
+    this.#permit?.end()
   }
 }
