@@ -14,9 +14,9 @@ import { until } from '../process/os-process.ts'
 import { COMMON_FIELDS, fieldsOn } from './handler-fields.ts'
 
 /** For how long a busy machine may stall a case. */
-const SLACK_MS = 3000
+export const SLACK_MS = 3000
 /** The cases that make thousands of calls run alone, because the calls of other cases would wait behind them. */
-const BULKY = /thousands|2,500|MiB/
+export const BULKY = /thousands|2,500|MiB/
 
 export interface ConformingEngine {
   /** The driver that all cases share. */

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { expect, test, vi } from 'vitest'
@@ -6,6 +7,7 @@ import { SeededRandom } from '../../src/base/random.ts'
 import { LEVEL } from '../../src/native/format/command/level.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'
+import { BULKY, SLACK_MS } from '../adapter/conform.ts'
 import { optionOf } from '../campaign.ts'
 import type { ProcessCluster } from './cluster.ts'
 import { compiledIn, programIn } from './earlier-version.ts'
@@ -17,7 +19,6 @@ const EARLIER = optionOf('from') ?? ''
 const PROGRAMS = { this: main, earlier: programIn(EARLIER) }
 /** How many conformance cases run at a time. Most of them wait for seconds. */
 const CASES_AT_ONCE = 8
-const REPEATS = 2
 
 type Connect = () => Promise<{ close(): Promise<void> }>
 type Restart = (name: string, version: keyof typeof PROGRAMS) => Promise<void>
@@ -83,16 +84,20 @@ test(
     const exported = await importEarlier<Record<string, readonly EarlierCase[]>>('entry/driver.js', 'driver.js')
     const cases = Object.entries(exported).flatMap(([name, suite]) => (/conformance$/i.test(name) ? suite : []))
     const connect = await connector(cluster)
+    // The cases of 0.1.0 and 0.2.0 know no `slack`, and expect some answers within 300 ms.
+    const helpers = compiledIn(EARLIER, 'testing/conformance/case.js', 'driver/conformance/case.js')
+    const hasSlack = readFileSync(helpers, 'utf8').includes('slack')
     for (const upgraded of ['n1', 'n2']) {
       await restart(upgraded, 'this')
       // Each node leads shards, so both versions execute the cases as leaders and as followers.
       const { cluster: leaders } = await cluster.client()
       for (const shard of [0, 1, 2]) await leaders.transferLeadership({ shard, to: `n${shard + 1}` })
       await until(async () => new Set((await cluster.healthy()).groups.map(({ leader }) => leader)).size === 3)
-      // Cases on the real clock expect an answer within milliseconds. So those that fail run again, alone.
       let broken = await brokenOf(cases, connect, CASES_AT_ONCE)
-      stage.measure('repeatedCases', broken.size)
-      for (let repeat = 0; repeat < REPEATS; repeat++) broken = await brokenOf([...broken.keys()], connect, 1)
+      if (!hasSlack) {
+        for (const [{ name }, error] of broken) console.log(`Repeating alone, for lack of slack: ${name}: ${error}`)
+        broken = await brokenOf([...broken.keys()], connect, 1)
+      }
       expect(Array.from(broken, ([{ name }, error]) => `${name}: ${error}`)).toEqual([])
     }
     stage.measure('cases', cases.length)
@@ -107,20 +112,21 @@ async function brokenOf(
   atOnce: number,
 ): Promise<Map<EarlierCase, string>> {
   const driver = await connect()
-  const waiting = [...cases]
   const broken = new Map<EarlierCase, string>()
-  const work = async (): Promise<void> => {
+  const work = async (waiting: EarlierCase[]): Promise<void> => {
     for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
       const name = `case-${randomUUID().slice(0, 8)}`
       try {
-        const lack = await next.run({ driver, name, map: name, connect, sleep })
+        const lack = await next.run({ driver, name, map: name, connect, sleep, slack: SLACK_MS })
         if (typeof lack === 'string') broken.set(next, `did not run without ${lack}`)
       } catch (error) {
         broken.set(next, String(error))
       }
     }
   }
-  await Promise.all(Array.from({ length: atOnce }, work))
+  const light = cases.filter(({ name }) => !BULKY.test(name))
+  await Promise.all(Array.from({ length: atOnce }, () => work(light)))
+  await work(cases.filter(({ name }) => BULKY.test(name)))
   await driver.close()
   return broken
 }
