@@ -6,7 +6,7 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { type AddressInfo, connect, createServer, type Server, Socket } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,10 @@ import { join } from 'node:path'
 import { GCProfiler } from 'node:v8'
 import { ProxyTracerProvider } from '@opentelemetry/api'
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
+import { Connection as KafkaConnection } from '@platformatic/kafka'
+import { Decrypter, Encrypter, generateIdentity, identityToRecipient } from 'age-encryption'
 import { Redis } from 'ioredis'
+import pg from 'pg'
 import { Connection } from 'rabbitmq-client'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { connectionOptions } from '../../src/adapter/rabbitmq/address.ts'
@@ -29,6 +32,12 @@ async function listening(): Promise<{ readonly server: Server; readonly port: nu
   onTestFinished(() => void server.close())
   await once(server, 'listening')
   return { server, port: (server.address() as AddressInfo).port }
+}
+
+async function accepted(server: Server): Promise<Socket> {
+  const [far] = (await once(server, 'connection')) as [Socket]
+  onTestFinished(() => void far.destroy())
+  return far
 }
 
 test('Node passes each chunk of a socket to `push`, and reads on if that only emits the chunk', async () => {
@@ -48,6 +57,14 @@ test('Node passes each chunk of a socket to `push`, and reads on if that only em
   }
   expect(direct.mock.calls.map(([chunk]) => String(chunk))).toEqual(['one', 'two', 'three'])
   expect(usual).not.toHaveBeenCalled()
+})
+
+test('an accepted socket names its server', async () => {
+  const { server, port } = await listening()
+  const near = connect(port, '127.0.0.1')
+  const far = await accepted(server)
+  near.destroy()
+  expect(Reflect.get(far, 'server')).toBe(server)
 })
 
 test('a store of `AsyncLocalStorage` is a property `kResourceStore` of its resource exactly if Node has `_propagate`', () => {
@@ -109,8 +126,7 @@ test('the client of RabbitMQ keeps its socket in `_socket`, and passes a signal 
   const connection = new Connection(connectionOptions(new URL(`amqp://127.0.0.1:${port}`), login, end.signal))
   connection.on('error', () => {})
   onTestFinished(() => connection.unsafeDestroy())
-  const [far] = (await once(server, 'connection')) as [Socket]
-  onTestFinished(() => void far.destroy())
+  await accepted(server)
   const socket: Socket = Reflect.get(connection, '_socket')
   expect(socket).toBeInstanceOf(Socket)
   end.abort()
@@ -131,4 +147,51 @@ test('the client of RabbitMQ reads headers by `_onHeader`, and then decodes no b
   const [message] = await returned
   expect(message.body).toEqual(payload)
   expect(message).not.toHaveProperty('contentEncoding')
+})
+
+test('the client of Kafka reads its socket with one listener', async () => {
+  const { server, port } = await listening()
+  const client = new KafkaConnection('test')
+  await Promise.all([accepted(server), client.connect('127.0.0.1', port)])
+  onTestFinished(() => void client.socket.destroy())
+  expect(client.socket.listeners('data')).toHaveLength(1)
+})
+
+test('`pg` logs in by `startup` of its connection, which can send a cancel request instead', async () => {
+  const { server, port } = await listening()
+  const client = new pg.Client({ host: '127.0.0.1', port, ssl: false })
+  expect(client).toMatchObject({ processID: null, secretKey: null })
+  Reflect.set(client.connection, 'startup', () =>
+    Reflect.get(client.connection, 'cancel').call(client.connection, 1, 2),
+  )
+  client.connect().catch(() => {})
+  const [request] = await once(await accepted(server), 'data')
+  expect(request.toString('hex')).toBe('0000001004d2162e0000000100000002')
+})
+
+test('`pg` shows that a client has ended by `_ending`, beside `_queryable`', async () => {
+  const client = new pg.Client()
+  expect(client).toMatchObject({ _queryable: true, _ending: false })
+  await client.end()
+  expect(client).toMatchObject({ _ending: true })
+})
+
+test.each([
+  ['password must be a', 'crypto/sasl.js'],
+  ['does not support SSL', 'connection.js'],
+])('`pg` still has the text "%s" for an error', (text, file) => {
+  expect(readFileSync(createRequire(import.meta.url).resolve(`pg/lib/${file}`), 'utf8')).toContain(text)
+})
+
+test('`age-encryption` says `no identity matched` of a file for another key', async () => {
+  const [encrypter, decrypter] = [new Encrypter(), new Decrypter()]
+  encrypter.addRecipient(await identityToRecipient(await generateIdentity()))
+  decrypter.addIdentity(await generateIdentity())
+  await expect(decrypter.decrypt(await encrypter.encrypt('text'))).rejects.toThrow(/^no identity matched/)
+})
+
+test('fake timers mark a faked function with the property `clock`', () => {
+  vi.useFakeTimers({ toFake: ['setTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  expect(Object.hasOwn(setTimeout, 'clock')).toBe(true)
 })
