@@ -1,7 +1,7 @@
 /** Runs one seed of a workload, for `npm run sim` and for the search for planted bugs. */
 
 import { join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 
 /** @typedef {{ seed: number, workload: string }} Task */
 
@@ -17,13 +17,36 @@ function load(dist, module) {
 }
 
 /**
+ * Compiles a workload of test/workload, because Node 20 runs no TypeScript. Its imports of `src` lead to `dist`.
+ * @param {string} dist
+ * @param {string} name
+ */
+async function loadOwn(dist, name) {
+  const { build } = await import('rolldown')
+  const { output } = await build({
+    input: fileURLToPath(new URL(`../../test/workload/${name}.ts`, import.meta.url)),
+    write: false,
+    plugins: [
+      {
+        name: 'dist',
+        resolveId(id) {
+          const [, module] = /^\.\.\/\.\.\/src\/(.*)\.ts$/.exec(id) ?? []
+          return module && { id: pathToFileURL(join(resolve(dist), `${module}.js`)).href, external: true }
+        },
+      },
+    ],
+  })
+  return import(`data:text/javascript,${encodeURIComponent(`${output[0].code}\n//# sourceURL=${name}.js`)}`)
+}
+
+/**
  * The names of all workloads.
  * @param {string} dist
  * @returns {Promise<string[]>}
  */
 export async function workloadsOf(dist) {
   const { WORKLOADS } = await load(dist, 'entry/simulation.js')
-  return ['map', 'differing', ...WORKLOADS, 'register', 'founding', 'runs', 'gray']
+  return ['map', 'differing', ...WORKLOADS, 'platform', 'register', 'founding', 'runs', 'gray']
 }
 
 /**
@@ -79,7 +102,8 @@ export async function runSeed(dist, { seed, workload }, choice = {}) {
   if (workload === 'differing') return runProgram(dist, seed)
   if (workload === 'founding')
     return (await load(dist, 'testing/simulation/run/founding.js')).simulateFounding(seed, choice.print)
-  if (workload === 'gray') return (await load(dist, 'testing/simulation/run/gray.js')).simulateGray(seed, choice.print)
+  if (workload === 'gray') return (await loadOwn(dist, 'gray')).simulateGray(seed, choice.print)
+  if (workload === 'platform') return (await loadOwn(dist, 'platform')).simulatePlatform({ ...choice, seed })
   if (workload === 'runs') return (await load(dist, 'testing/runs/simulate.js')).simulateRuns(seed, choice)
   const { simulate, simulateWorkload } = await load(dist, 'entry/simulation.js')
   // An emptied cluster is idle for more than an hour, which one node simulates twenty times as fast as three.

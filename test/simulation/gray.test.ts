@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { grayCaseOf, simulateGray } from '../../src/testing/simulation/run/gray.ts'
 import { sizeOf } from '../campaign.ts'
+import { grayCaseOf, simulateGray } from '../workload/gray.ts'
 
 /** The first nine seeds have one fault each. In seed 253, no peer hears the leader for seconds. */
 const SEEDS = new Set([...Array(sizeOf('gray-simulation', 9)).keys(), 253])

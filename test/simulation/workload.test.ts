@@ -6,6 +6,7 @@ import {
   WORKLOADS,
   type WorkloadName,
 } from '../../src/entry/simulation.ts'
+import { simulatePlatform } from '../workload/platform.ts'
 
 /** Describes the result, with the command that replays a failure. */
 const resultOf = (workload: string, seed: number, failure: string | undefined): string =>
@@ -21,6 +22,13 @@ describe.each(WORKLOADS.filter((name) => name !== 'emptied'))('the workload %s',
     expect(again.traceHash).toBe(once.traceHash)
     expect(again.history).toEqual(once.history)
   })
+})
+
+test('the workload platform has the same history for the same seed', async () => {
+  const run = () => simulatePlatform({ seed: 7, nodes: 3, virtualSeconds: 6 })
+  const [once, again] = [await run(), await run()]
+  expect(again.traceHash).toBe(once.traceHash)
+  expect(again.history).toEqual(once.history)
 })
 
 test('a seed does not depend on the stack traces that its programs store, which differ between machines', async () => {

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { simulate, simulateWorkload, WORKLOADS, type WorkloadName } from '../../src/entry/simulation.ts'
 import { compare, describeDifference, drawProgram } from '../../src/testing/simulation/run/differing.ts'
 import { simulateFounding } from '../../src/testing/simulation/run/founding.ts'
+import { simulatePlatform } from '../workload/platform.ts'
 
 /** Both seeds draw three nodes with power cuts and partitions. Seeds with five nodes cost several times as much. */
 const SEEDS = [1, 3]
@@ -17,7 +18,6 @@ const COSTLY: readonly WorkloadName[] = [
   'conversion',
   'migration',
   'unattended',
-  'platform',
 ]
 
 // Leave out the workload `workflows`, whose shortest run takes seconds.
@@ -31,6 +31,12 @@ describe.each(WORKLOADS.filter((name) => name !== 'workflows'))('the workload %s
     expect(failure, `npm run sim -- --workload ${workload} --seed ${seed} --seconds ${seconds}`).toBeUndefined()
     expect(history.length).toBeGreaterThan(0)
   })
+})
+
+test('the workload platform finds no broken promise under the faults of seed 5', async () => {
+  const { failure, history } = await simulatePlatform({ seed: 5, virtualSeconds: 6 })
+  expect(failure, 'npm run sim -- --workload platform --seed 5 --seconds 6').toBeUndefined()
+  expect(history.length).toBeGreaterThan(0)
 })
 
 test('a map is linearizable while nodes crash, join and leave, and run beside their copies', async () => {

@@ -38,7 +38,6 @@ import { topicWorkload } from '../workload/topic.ts'
 import { transactionWorkload } from '../workload/transaction.ts'
 import { transferWorkload } from '../workload/transfer.ts'
 import { turnsWorkload } from '../workload/turns.ts'
-import { inOneRegion, platformWorkload } from '../workload/unattended/platform.ts'
 import { unattendedWorkload, withPlatform } from '../workload/unattended/unattended.ts'
 import { watchWorkload } from '../workload/watch.ts'
 import { workflowsWorkload } from '../workload/workflows/workflows.ts'
@@ -99,7 +98,6 @@ export const WORKLOADS = [
   'migration',
   'clocks',
   'unattended',
-  'platform',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -138,7 +136,6 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   migration: migrationWorkload,
   clocks: clocksWorkload,
   unattended: unattendedWorkload,
-  platform: platformWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
@@ -163,7 +160,6 @@ const SPECIAL_SCENARIOS: Partial<Record<WorkloadName, (scenario: Scenario) => Sc
   space: withSmallDisks,
   clocks: withWrongStarts,
   unattended: withPlatform,
-  platform: inOneRegion,
 }
 
 /** The workloads whose programs expect refused calls. */
@@ -197,16 +193,26 @@ const MOST_REPORTED = 3
  * const { ok, failure } = await simulateWorkload({ workload: 'lock', seed: 7, faults: ['stall', 'partition'] })
  */
 export function simulateWorkload(options: WorkloadOptions): Promise<WorkloadResult> {
-  return withoutStacks(() => run(options))
+  return simulateVariant(options, { make: MAKERS[options.workload], special: SPECIAL_SCENARIOS[options.workload] })
 }
 
-async function run(options: WorkloadOptions): Promise<WorkloadResult> {
+interface Variant {
+  readonly make: (ports: WorkloadPorts) => Workload
+  readonly special: ((scenario: Scenario) => Scenario) | undefined
+}
+
+/** @internal Simulates other programs in the place of a workload, such as those of `test/workload/`. */
+export function simulateVariant(options: WorkloadOptions, variant: Variant): Promise<WorkloadResult> {
+  return withoutStacks(() => run(options, variant))
+}
+
+async function run(options: WorkloadOptions, { make, special }: Variant): Promise<WorkloadResult> {
   const random = new SeededRandom(options.seed)
   const adapted = adapt(drawScenario(options.seed, options, random.fork()), options, random.fork())
-  const scenario = SPECIAL_SCENARIOS[options.workload]?.(adapted) ?? adapted
+  const scenario = special?.(adapted) ?? adapted
   const cluster = new SimulatedCluster(scenario, options.print)
   const { queue, coverage, trace } = cluster
-  const workload = MAKERS[options.workload]({ cluster, scenario, coverage, random: random.fork() })
+  const workload = make({ cluster, scenario, coverage, random: random.fork() })
   const programs = new SimulatedPrograms(cluster, withDistance(workload.programs, options))
   const nemesis = new Nemesis(cluster, scenario, { queue, trace, coverage, random: random.fork() })
   const programNemesis = new ProgramNemesis(programs, scenario, { queue, random: random.fork() })

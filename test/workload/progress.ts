@@ -1,6 +1,6 @@
 /** Checks that calls succeed, and that they are not much slower than usual. */
 
-import type { Millis } from '../../../base/time.ts'
+import type { Millis } from '../../src/base/time.ts'
 
 /** How many times its usual latency a kind of call may take, in the median. */
 const MOST_SLOWDOWN = 3

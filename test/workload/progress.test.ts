@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { judgeProgress, type TimedCall } from '../../../../../src/testing/simulation/check/progress.ts'
+import { judgeProgress, type TimedCall } from './progress.ts'
 
 const UNTIL = 1000
 

@@ -1,13 +1,13 @@
 /** The gray faults: one machine or link works badly, but nothing has crashed. */
 
-import type { NodeId } from '../../../base/identity.ts'
-import { pick, type SeededRandom } from '../../../base/random.ts'
-import type { Millis } from '../../../base/time.ts'
-import type { Computer } from '../world/computer.ts'
-import type { EventQueue } from '../world/event-queue.ts'
-import type { Impairment } from '../world/link.ts'
-import type { SimulatedNetwork } from '../world/network.ts'
-import type { Storage } from '../world/storage.ts'
+import type { NodeId } from '../../src/base/identity.ts'
+import { pick, type SeededRandom } from '../../src/base/random.ts'
+import type { Millis } from '../../src/base/time.ts'
+import type { Computer } from '../../src/testing/simulation/world/computer.ts'
+import type { EventQueue } from '../../src/testing/simulation/world/event-queue.ts'
+import type { Impairment } from '../../src/testing/simulation/world/link.ts'
+import type { SimulatedNetwork } from '../../src/testing/simulation/world/network.ts'
+import type { Storage } from '../../src/testing/simulation/world/storage.ts'
 
 /** The parts of a cluster that a gray fault touches. */
 export interface GrayCluster {

@@ -7,19 +7,19 @@
  * actors, and share their lock only with each other.
  */
 
-import { required } from '../../../base/assert.ts'
-import type { NodeId } from '../../../base/identity.ts'
-import { pick, SeededRandom } from '../../../base/random.ts'
-import type { Millis } from '../../../base/time.ts'
-import { describeFailure, Violation } from '../check/ledger.ts'
-import { judgeProgress } from '../check/progress.ts'
-import { SimulatedCluster } from '../cluster/cluster.ts'
-import { GRAY_FAULTS, type GrayFault, sparesVictim } from '../fault/gray.ts'
-import { CallLedger, CallMaker } from '../workload/every-call.ts'
-import { Computer } from '../world/computer.ts'
-import { drawScenario, QUIET, type Scenario } from '../world/scenario.ts'
-import { withoutStacks } from '../world/stacks.ts'
-import type { WorkloadResult } from './simulate-workload.ts'
+import { required } from '../../src/base/assert.ts'
+import type { NodeId } from '../../src/base/identity.ts'
+import { pick, SeededRandom } from '../../src/base/random.ts'
+import type { Millis } from '../../src/base/time.ts'
+import { describeFailure, Violation } from '../../src/testing/simulation/check/ledger.ts'
+import { SimulatedCluster } from '../../src/testing/simulation/cluster/cluster.ts'
+import type { WorkloadResult } from '../../src/testing/simulation/run/simulate-workload.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
+import { drawScenario, QUIET, type Scenario } from '../../src/testing/simulation/world/scenario.ts'
+import { withoutStacks } from '../../src/testing/simulation/world/stacks.ts'
+import { CallLedger, CallMaker } from './every-call.ts'
+import { GRAY_FAULTS, type GrayFault, sparesVictim } from './gray-faults.ts'
+import { judgeProgress } from './progress.ts'
 
 /** A time in which the programs take turns with a number of rounds. A round has one call of each kind. */
 interface Phase {

@@ -3,26 +3,35 @@
  * new name and an empty disk, and a copy takes longer than a stop may. Each acknowledged request must take effect once.
  */
 
-import { defineMap } from '../../../../api/data/map/map.ts'
-import type { NodeId } from '../../../../base/identity.ts'
-import type { Millis } from '../../../../base/time.ts'
-import { LEAST_BYTES_PER_SECOND } from '../../../../contract/model/moves.ts'
-import { Violation } from '../../check/ledger.ts'
-import type { Scenario } from '../../world/scenario.ts'
-import type { Workload, WorkloadPorts } from '../workload.ts'
-import { type Service, serviceWorkload } from './service.ts'
-import { withPlatform } from './unattended.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
+import type { NodeId } from '../../src/base/identity.ts'
+import type { Millis } from '../../src/base/time.ts'
+import { LEAST_BYTES_PER_SECOND } from '../../src/contract/model/moves.ts'
+import { Violation } from '../../src/testing/simulation/check/ledger.ts'
+import {
+  simulateVariant,
+  type WorkloadOptions,
+  type WorkloadResult,
+} from '../../src/testing/simulation/run/simulate-workload.ts'
+import { type Service, serviceWorkload } from '../../src/testing/simulation/workload/unattended/service.ts'
+import { withPlatform } from '../../src/testing/simulation/workload/unattended/unattended.ts'
+import type { Workload, WorkloadPorts } from '../../src/testing/simulation/workload/workload.ts'
+import type { Scenario } from '../../src/testing/simulation/world/scenario.ts'
 
 const KILL_MS: Millis = 5000
 const BALLAST = defineMap<Uint8Array>('ballast')
 /** At the lowest rate, one node sends this much in eight seconds. */
 const [BALLAST_KEYS, BALLAST_BYTES] = [64, LEAST_BYTES_PER_SECOND / 8]
 
+export function simulatePlatform(options: Omit<WorkloadOptions, 'workload'>): Promise<WorkloadResult> {
+  return simulateVariant({ ...options, workload: 'unattended' }, { make: platformWorkload, special: inOneRegion })
+}
+
 /**
  * The replicas of a platform are in one region: five seconds would be too few round trips between continents. Their logs
  * outlast a copy, which could otherwise never catch up at the lowest rate.
  */
-export function inOneRegion(scenario: Scenario): Scenario {
+function inOneRegion(scenario: Scenario): Scenario {
   const { network, ...rest } = withPlatform(scenario)
   const [least, most] = network.delayMs
   return {
@@ -33,7 +42,7 @@ export function inOneRegion(scenario: Scenario): Scenario {
   }
 }
 
-export function platformWorkload({ cluster }: WorkloadPorts): Workload {
+function platformWorkload({ cluster }: WorkloadPorts): Workload {
   cluster.settings = { choosesRoles: true }
   let isSlow = false
   return serviceWorkload(cluster, async (service) => {
