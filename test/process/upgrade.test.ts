@@ -19,6 +19,8 @@ const EARLIER = optionOf('from') ?? ''
 const PROGRAMS = { this: main, earlier: programIn(EARLIER) }
 /** How many conformance cases run at a time. Most of them wait for seconds. */
 const CASES_AT_ONCE = 8
+/** A subscription by a pattern begins after one round trip to each shard in a row, and each waits behind other cases. */
+const ALONE = new RegExp(`${BULKY.source}|a pattern subscription`)
 
 type Connect = () => Promise<{ close(): Promise<void> }>
 type Restart = (name: string, version: keyof typeof PROGRAMS) => Promise<void>
@@ -124,9 +126,9 @@ async function brokenOf(
       }
     }
   }
-  const light = cases.filter(({ name }) => !BULKY.test(name))
+  const light = cases.filter(({ name }) => !ALONE.test(name))
   await Promise.all(Array.from({ length: atOnce }, () => work(light)))
-  await work(cases.filter(({ name }) => BULKY.test(name)))
+  await work(cases.filter(({ name }) => ALONE.test(name)))
   await driver.close()
   return broken
 }
