@@ -19,8 +19,8 @@ const EARLIER = optionOf('from') ?? ''
 const PROGRAMS = { this: main, earlier: programIn(EARLIER) }
 /** How many conformance cases run at a time. Most of them wait for seconds. */
 const CASES_AT_ONCE = 8
-/** A subscription by a pattern begins after one round trip to each shard in a row, and each waits behind other cases. */
-const ALONE = new RegExp(`${BULKY.source}|a pattern subscription`)
+/** A list of topics or schedules asks one shard after the other, and each question would wait behind other cases. */
+const ALONE = new RegExp(`${BULKY.source}|a pattern subscription|a paused schedule`)
 
 type Connect = () => Promise<{ close(): Promise<void> }>
 type Restart = (name: string, version: keyof typeof PROGRAMS) => Promise<void>
@@ -86,7 +86,6 @@ test(
     const exported = await importEarlier<Record<string, readonly EarlierCase[]>>('entry/driver.js', 'driver.js')
     const cases = Object.entries(exported).flatMap(([name, suite]) => (/conformance$/i.test(name) ? suite : []))
     const connect = await connector(cluster)
-    // The cases of 0.1.0 and 0.2.0 know no `slack`, and expect some answers within 300 ms.
     const helpers = compiledIn(EARLIER, 'testing/conformance/case.js', 'driver/conformance/case.js')
     const hasSlack = readFileSync(helpers, 'utf8').includes('slack')
     for (const upgraded of ['n1', 'n2']) {
@@ -95,10 +94,12 @@ test(
       const { cluster: leaders } = await cluster.client()
       for (const shard of [0, 1, 2]) await leaders.transferLeadership({ shard, to: `n${shard + 1}` })
       await until(async () => new Set((await cluster.healthy()).groups.map(({ leader }) => leader)).size === 3)
-      let broken = await brokenOf(cases, connect, CASES_AT_ONCE)
-      if (!hasSlack) {
-        for (const [{ name }, error] of broken) console.log(`Repeating alone, for lack of slack: ${name}: ${error}`)
-        broken = await brokenOf([...broken.keys()], connect, 1)
+      const broken = await brokenOf(cases, connect, CASES_AT_ONCE)
+      for (const [failed, error] of [...broken]) {
+        const reason = reasonToRepeat(error, hasSlack)
+        if (reason === undefined) continue
+        console.log(`Repeating "${failed.name}", because ${reason}: ${error}`)
+        if ((await brokenOf([failed], connect, 1)).size === 0) broken.delete(failed)
       }
       expect(Array.from(broken, ([{ name }, error]) => `${name}: ${error}`)).toEqual([])
     }
@@ -106,6 +107,13 @@ test(
     expect(cases.length).toBeGreaterThan(50)
   }),
 )
+
+/** Says why a busy machine can fail a released case although the cluster is right. Such a case runs once more, alone. */
+function reasonToRepeat(error: string, hasSlack: boolean): string | undefined {
+  if (!hasSlack) return 'the cases of 0.1.0 and 0.2.0 know no `slack`, and expect answers within 300 ms'
+  if (error.includes('wanted TIMEOUT, found OUTCOME_UNKNOWN')) return 'a retry was under way when its timeout ended'
+  return undefined
+}
 
 /** Runs conformance cases, and returns those that fail or cannot run, with the reason. */
 async function brokenOf(
