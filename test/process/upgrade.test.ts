@@ -94,9 +94,13 @@ test(
       const { cluster: leaders } = await cluster.client()
       for (const shard of [0, 1, 2]) await leaders.transferLeadership({ shard, to: `n${shard + 1}` })
       await until(async () => new Set((await cluster.healthy()).groups.map(({ leader }) => leader)).size === 3)
+      const before = (await cluster.healthy()).groups
       const broken = await brokenOf(cases, connect, CASES_AT_ONCE)
+      const after = new Map((await cluster.healthy()).groups.map(({ group, term }) => [group, term]))
+      const elections = before.filter(({ group, term }) => (after.get(group) ?? term) > term).length
+      stage.measure('groupsWithElections', elections)
       for (const [failed, error] of [...broken]) {
-        const reason = reasonToRepeat(error, hasSlack)
+        const reason = reasonToRepeat(error, hasSlack, elections)
         if (reason === undefined) continue
         console.log(`Repeating "${failed.name}", because ${reason}: ${error}`)
         if ((await brokenOf([failed], connect, 1)).size === 0) broken.delete(failed)
@@ -109,9 +113,11 @@ test(
 )
 
 /** Says why a busy machine can fail a released case although the cluster is right. Such a case runs once more, alone. */
-function reasonToRepeat(error: string, hasSlack: boolean): string | undefined {
+function reasonToRepeat(error: string, hasSlack: boolean, elections: number): string | undefined {
   if (!hasSlack) return 'the cases of 0.1.0 and 0.2.0 know no `slack`, and expect answers within 300 ms'
   if (error.includes('wanted TIMEOUT, found OUTCOME_UNKNOWN')) return 'a retry was under way when its timeout ended'
+  // Busy nodes move leaders (decision 93). The cases report no message as begun, so a move revokes it (decision 6).
+  if (error.includes('is no longer held') && elections > 0) return `${elections} groups have changed their leader`
   return undefined
 }
 
