@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { expect, test, vi } from 'vitest'
@@ -6,6 +7,7 @@ import { SeededRandom } from '../../src/base/random.ts'
 import { LEVEL } from '../../src/native/format/command/level.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'
+import { BULKY, SLACK_MS } from '../adapter/conform.ts'
 import { optionOf } from '../campaign.ts'
 import type { ProcessCluster } from './cluster.ts'
 import { compiledIn, programIn } from './earlier-version.ts'
@@ -17,7 +19,8 @@ const EARLIER = optionOf('from') ?? ''
 const PROGRAMS = { this: main, earlier: programIn(EARLIER) }
 /** How many conformance cases run at a time. Most of them wait for seconds. */
 const CASES_AT_ONCE = 8
-const REPEATS = 2
+/** A list of topics or schedules asks one shard after the other, and each question would wait behind other cases. */
+const ALONE = new RegExp(`${BULKY.source}|a pattern subscription|a paused schedule`)
 
 type Connect = () => Promise<{ close(): Promise<void> }>
 type Restart = (name: string, version: keyof typeof PROGRAMS) => Promise<void>
@@ -83,22 +86,40 @@ test(
     const exported = await importEarlier<Record<string, readonly EarlierCase[]>>('entry/driver.js', 'driver.js')
     const cases = Object.entries(exported).flatMap(([name, suite]) => (/conformance$/i.test(name) ? suite : []))
     const connect = await connector(cluster)
+    const helpers = compiledIn(EARLIER, 'testing/conformance/case.js', 'driver/conformance/case.js')
+    const hasSlack = readFileSync(helpers, 'utf8').includes('slack')
     for (const upgraded of ['n1', 'n2']) {
       await restart(upgraded, 'this')
       // Each node leads shards, so both versions execute the cases as leaders and as followers.
       const { cluster: leaders } = await cluster.client()
       for (const shard of [0, 1, 2]) await leaders.transferLeadership({ shard, to: `n${shard + 1}` })
       await until(async () => new Set((await cluster.healthy()).groups.map(({ leader }) => leader)).size === 3)
-      // Cases on the real clock expect an answer within milliseconds. So those that fail run again, alone.
-      let broken = await brokenOf(cases, connect, CASES_AT_ONCE)
-      stage.measure('repeatedCases', broken.size)
-      for (let repeat = 0; repeat < REPEATS; repeat++) broken = await brokenOf([...broken.keys()], connect, 1)
+      const before = (await cluster.healthy()).groups
+      const broken = await brokenOf(cases, connect, CASES_AT_ONCE)
+      const after = new Map((await cluster.healthy()).groups.map(({ group, term }) => [group, term]))
+      const elections = before.filter(({ group, term }) => (after.get(group) ?? term) > term).length
+      stage.measure('groupsWithElections', elections)
+      for (const [failed, error] of [...broken]) {
+        const reason = reasonToRepeat(error, hasSlack, elections)
+        if (reason === undefined) continue
+        console.log(`Repeating "${failed.name}", because ${reason}: ${error}`)
+        if ((await brokenOf([failed], connect, 1)).size === 0) broken.delete(failed)
+      }
       expect(Array.from(broken, ([{ name }, error]) => `${name}: ${error}`)).toEqual([])
     }
     stage.measure('cases', cases.length)
     expect(cases.length).toBeGreaterThan(50)
   }),
 )
+
+/** Says why a busy machine can fail a released case although the cluster is right. Such a case runs once more, alone. */
+function reasonToRepeat(error: string, hasSlack: boolean, elections: number): string | undefined {
+  if (!hasSlack) return 'the cases of 0.1.0 and 0.2.0 know no `slack`, and expect answers within 300 ms'
+  if (error.includes('wanted TIMEOUT, found OUTCOME_UNKNOWN')) return 'a retry was under way when its timeout ended'
+  // Busy nodes move leaders (decision 93). The cases report no message as begun, so a move revokes it (decision 6).
+  if (error.includes('is no longer held') && elections > 0) return `${elections} groups have changed their leader`
+  return undefined
+}
 
 /** Runs conformance cases, and returns those that fail or cannot run, with the reason. */
 async function brokenOf(
@@ -107,20 +128,21 @@ async function brokenOf(
   atOnce: number,
 ): Promise<Map<EarlierCase, string>> {
   const driver = await connect()
-  const waiting = [...cases]
   const broken = new Map<EarlierCase, string>()
-  const work = async (): Promise<void> => {
+  const work = async (waiting: EarlierCase[]): Promise<void> => {
     for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
       const name = `case-${randomUUID().slice(0, 8)}`
       try {
-        const lack = await next.run({ driver, name, map: name, connect, sleep })
+        const lack = await next.run({ driver, name, map: name, connect, sleep, slack: SLACK_MS })
         if (typeof lack === 'string') broken.set(next, `did not run without ${lack}`)
       } catch (error) {
         broken.set(next, String(error))
       }
     }
   }
-  await Promise.all(Array.from({ length: atOnce }, work))
+  const light = cases.filter(({ name }) => !ALONE.test(name))
+  await Promise.all(Array.from({ length: atOnce }, () => work(light)))
+  await work(cases.filter(({ name }) => ALONE.test(name)))
   await driver.close()
   return broken
 }

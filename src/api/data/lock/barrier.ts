@@ -140,8 +140,8 @@ export async function once<Result>(
     return kept.result as Result
   }
   if (known !== undefined) return resultIn(known.value)
-  const turn = acquireLock(parts, `troupe/once/${name}`, { ...options, timeout })
-  const done = useHeld(turn, async () => {
+  const lock = acquireLock(parts, `troupe/once/${name}`, { ...options, timeout })
+  const done = useHeld(lock, async () => {
     const earlier = await retryOutages(parts, {}, (call) => map.get(name, call))
     return earlier === undefined ? keep(parts, map, name, await task()) : resultIn(earlier.value)
   })
