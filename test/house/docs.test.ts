@@ -80,10 +80,10 @@ test('no page of the API reference has more than 1,500 lines', () => {
 const GENERATED = /^docs\/reference\/(api\/.*|cli|engines|errors|limits|map-operations|metrics|options|traces)\.md$/
 const WRITTEN = documents.filter((page) => /^docs\/(guide|reference)\//.test(page) && !GENERATED.test(page))
 
-// Words are counted as `wc -w` counts them. The goal for the written manual is 108,000: only lower its limit.
+// Words are counted as `wc -w` counts them.
 test.each([
   ['the guides have', 41_999, filesBelow('docs/guide')],
-  ['the guides and the written reference have', 114_900, WRITTEN],
+  ['the guides and the written reference have', 108_000, WRITTEN],
   ['ARCHITECTURE.md has', 1_500, ['ARCHITECTURE.md']],
 ])('%s at most %i words, with code and tables', (_, most, pages) => {
   expect(pages.map(textOf).join(' ').trim().split(/\s+/).length).toBeLessThanOrEqual(most)
