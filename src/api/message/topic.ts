@@ -389,7 +389,7 @@ export interface TroupeTopic<Value, Input = Value> {
   /**
    * Deletes the topic with its records, rules and groups. Fails with `CONFLICT` while a group has members: end them
    * first. Subscriptions without a group end with `CLOSED`, except those to a pattern. The next use of the name creates
-   * a new topic, with offsets from 0.
+   * a new topic, whose offsets begin at 0 or higher.
    */
   delete(options?: CallOptions<Duration>): Promise<void>
 }

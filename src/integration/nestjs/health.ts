@@ -15,7 +15,7 @@ export class TroupeHealthIndicator {
     this.#troupe = troupe
   }
 
-  /** Is up while this program can be used, even if the cluster has lost its quorum. Use it for readiness checks. */
+  /** Is up while this program can serve its calls, so not without a quorum. Use it for readiness checks. */
   isReady(key = 'troupe'): Promise<TroupeHealthResult> {
     return this.#check(key, 'isReady')
   }

@@ -38,7 +38,7 @@ function linesOf(text: string): readonly Uint8Array[] {
   return text.split(/\r?\n/).flatMap((line) => {
     const bytes = new TextEncoder().encode(line)
     // Earlier versions take each long line for a secret, even one that looks like a comment.
-    return bytes.length < LEAST_SECRET_BYTES && /^\s*(#|$)/.test(line) ? [] : [bytes]
+    return bytes.length < LEAST_SECRET_BYTES && /^[ \t]*(#|$)/.test(line) ? [] : [bytes]
   })
 }
 

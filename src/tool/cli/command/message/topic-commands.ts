@@ -116,7 +116,7 @@ const reset = commandOf(RESET_GROUP, ON_TOPIC, {
     ['troupe topic reset orders billing --to 2031-12-24T18:00Z', 'read all records since then again'],
     [
       'troupe topic reset orders billing --to 0:120,1:95',
-      'set these partitions; the others begin at their oldest record',
+      'set these partitions; the others stay where they are',
     ],
   ],
   notes: [

@@ -19,7 +19,7 @@ function routerOf(time: VirtualTime, delay: Millis, exists = true): Router {
       else time.at(time.now() + timeout, () => reject(new Error('too late')))
     })
   const ports = { bodies: new Bodies(), clock: time, scheduler: time, random: new SeededRandom(1) }
-  const parts = { ...ports, submit, subscribers: new Set(), whenReady: async () => {}, shardOf: () => 0 }
+  const parts = { ...ports, options: {}, submit, subscribers: new Set(), whenReady: async () => {}, shardOf: () => 0 }
   const ask = (...call: Parameters<Router['ask']>): Promise<unknown> => Router.prototype.ask.apply(router, call)
   const router = { ...parts, ask } as unknown as Router
   return router
