@@ -29,7 +29,7 @@ export const MARKDOWN: MarkdownOptions = {
     }
     rules.table_open = (tokens, at, _, env) => {
       const end = tokens.findIndex(({ type }, index) => index > at && type === 'table_close')
-      return `<table tabindex="0" class="${layOut(tokens.slice(at, end), /^guide\//.test(env.relativePath))}">`
+      return `<table tabindex="0" class="${layOut(tokens.slice(at, end), env.relativePath.startsWith('guide/'))}">`
     }
   },
 }

@@ -28,6 +28,8 @@ export interface SignalOptions {
 
 /** The extra time for closing the Troupe. After it, a process that hangs is ended. */
 const CLOSE_MS: Millis = 5_000
+/** After how long a terminal learns why the process has not ended. */
+const NOTICE_MS: Millis = 3_000
 /** The exit codes of signals: 128 plus the signal's number, as in shells. */
 const EXIT_CODES = { SIGINT: 130, SIGTERM: 143, SIGBREAK: 149, shutdown: 143 } as const
 type Ending = keyof typeof EXIT_CODES
@@ -110,6 +112,8 @@ class SignalHandlers {
     const shutdowns = [...this.#shutdowns]
     const longest = Math.max(...shutdowns.map(({ timeout }) => timeout))
     setTimeout(() => process.exit(1), Math.min(longest + CLOSE_MS, LONGEST_TIMER_MS)).unref()
+    const notice = `troupe: running work has up to ${Math.round(longest / 1000)} s to finish. Ctrl-C ends it now\n`
+    if (process.stderr.isTTY) setTimeout(() => process.stderr.write(notice), NOTICE_MS).unref()
     void Promise.allSettled(shutdowns.map(({ run }) => run())).then((results) =>
       results.every(({ status }) => status === 'fulfilled') && !stopOfProcess().isUnsaved
         ? process.exit()

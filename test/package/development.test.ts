@@ -46,7 +46,7 @@ test('`npm start` gets the locks and jobs of a program that Ctrl-C has ended', a
   for (const version of [1, 2, 3]) {
     const program = project.write('server.mjs', holding(version, './data-npm')).start('npm start')
     await program.says(printed(version))
-    await program.end('SIGINT')
+    expect((await program.end('SIGINT')).stderr).not.toContain('Warning')
   }
 })
 
@@ -62,6 +62,7 @@ test('a worker and its server restart in any order', async () => {
   await working.says('edited')
   project.write('server.mjs', server)
   await serving.says('mailed to ann')
+  expect(serving.stdout.match(/^\w+ to \w+$/gm)).toEqual(['sent to ann', 'sent to bob', 'mailed to ann'])
 })
 
 test('a program goes on after a breakpoint, and has lost only the job and the lock whose time has passed', async () => {
@@ -99,5 +100,8 @@ test('a program goes on after a breakpoint, and has lost only the job and the lo
   )
   const program = project.start('node --inspect=127.0.0.1:0 paused.mjs')
   await until(() => program.stdout.includes('\n') || !program.isRunning)
-  expect([program.stdout, program.stderr]).toEqual(['5s: again true, lost true; 10m: again false, lost false\n', expect.not.stringContaining('EVENT_LOOP_BLOCKED')])
+  expect([program.stdout, program.stderr]).toEqual([
+    '5s: again true, lost true; 10m: again false, lost false\n',
+    expect.not.stringContaining('EVENT_LOOP_BLOCKED'),
+  ])
 })

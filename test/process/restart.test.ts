@@ -1,6 +1,6 @@
 /** A program with its own node starts, dies, and starts again. */
 
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
@@ -92,11 +92,36 @@ test.skipIf(process.platform === 'win32').each([
   ['DIRECTORY_UNUSABLE', ''],
   ['DIRECTORY_IN_USE', 'lock'],
 ])('an idle node stops with %s if its data is deleted, and says so', async (code, file) => {
-  const failed = vi.fn()
+  const failed = vi.fn<(error: TroupeError) => void>()
   await load({ dataDir }, failed)
   rmSync(join(dataDir, file), { recursive: true })
   await until(() => failed.mock.calls.length > 0)
   expect(failed.mock.calls[0]?.[0]).toMatchObject({ code, message: expect.stringContaining('deleted') })
+})
+
+test.skipIf(process.platform !== 'linux')('a node stops if a copy replaces its directory', async () => {
+  const failed = vi.fn<(error: TroupeError) => void>()
+  await load({ dataDir }, failed)
+  cpSync(dataDir, `${dataDir}.copy`, { recursive: true })
+  renameSync(dataDir, `${dataDir}.old`)
+  renameSync(`${dataDir}.copy`, dataDir)
+  await until(() => failed.mock.calls.length > 0)
+  expect(failed.mock.calls[0]?.[0].message).toContain('deleted')
+})
+
+test('with `handleSignals`, many restarts during a job cost it no attempt', async () => {
+  const code = `
+    import { defineQueue, handleSignals, open } from 'troupe'
+    const troupe = await open({ dataDir: ${JSON.stringify(dataDir)} })
+    handleSignals(troupe, { timeout: '1s' })
+    const jobs = troupe.queue(defineQueue('jobs'))
+    await jobs.send(1, { deduplicate: { id: 'one', window: '1h' }, timeout: '3m' })
+    jobs.work(({ attempt }) => new Promise(() => console.log('attempt', attempt)))`
+  for (let start = 0; start < 5; start++) {
+    const program = new OsProcess(process.execPath, ['--input-type=module', '-e', code])
+    await program.says('attempt')
+    expect((await program.end('SIGTERM')).stdout).toBe('attempt 1\n')
+  }
 })
 
 test('a node says once where it keeps its data, or that it keeps none', async () => {

@@ -99,7 +99,7 @@ test(
       const after = new Map((await cluster.healthy()).groups.map(({ group, term }) => [group, term]))
       const elections = before.filter(({ group, term }) => (after.get(group) ?? term) > term).length
       stage.measure('groupsWithElections', elections)
-      for (const [failed, error] of [...broken]) {
+      for (const [failed, error] of Array.from(broken)) {
         const reason = reasonToRepeat(error, hasSlack, elections)
         if (reason === undefined) continue
         console.log(`Repeating "${failed.name}", because ${reason}: ${error}`)

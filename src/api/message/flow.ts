@@ -10,6 +10,7 @@ import type { DeathReason, EndOfChild, Flows, IfDead, OutgoingChild, OutgoingFlo
 import { outlineHeader } from '../../contract/convention/flow.ts'
 import { checkBound } from '../data/key.ts'
 import { decodeFailure, type FailureRecord } from './failure-record.ts'
+import { keptResult } from './lost-result.ts'
 import { checkDueInTime, outgoingMessage, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
@@ -136,6 +137,6 @@ export function checkIfDead(flows: Flows, children: readonly OutgoingChild[]): v
  */
 export function outcomeOf(end: EndOfChild | undefined, codec: Pick<ValueCodec, 'decode'>): ChildOutcome {
   if (end === undefined || end.state === 'removed') return { state: 'removed' }
-  if (end.state === 'done') return { state: 'done', result: codec.decode(end.result) }
+  if (end.state === 'done') return { state: 'done', result: keptResult(codec.decode(end.result)) }
   return { ...end, lastError: decodeFailure(end.lastError) }
 }

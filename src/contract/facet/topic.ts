@@ -208,7 +208,7 @@ export interface TopicAdmin {
   /**
    * Deletes the topic with its records, rules and groups. Rejects with `CONFLICT` while a group has members.
    * Subscriptions without a group end with `CLOSED`, except those to a pattern. The next use of the name creates a new
-   * topic, with offsets from 0.
+   * topic, whose offsets begin at 0 or higher.
    */
   delete(topic: string, options: CallOptions): Promise<void>
 }

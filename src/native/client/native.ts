@@ -9,7 +9,7 @@ import { Backup } from './backup/backup.ts'
 import { Restoration } from './backup/restore.ts'
 import { GuardedWrites } from './commit/guarded.ts'
 import { NativeLeases } from './lease/lease.ts'
-import { type NotedLease, revokeAll } from './lease/lease-notes.ts'
+import { revokeAll } from './lease/revoke.ts'
 import { NativeEventualMaps } from './map/eventual.ts'
 import { NativeMaps } from './map/maps.ts'
 import { ReadBackCheck } from './map/read-back.ts'
@@ -20,6 +20,7 @@ import { NativePeers } from './peer/peers.ts'
 import type { PieceSizes } from './queue/large.ts'
 import type { NoteFile, SharedNotes } from './queue/notes.ts'
 import { NativeQueues } from './queue/queue.ts'
+import type { NotedLease } from './route/lease-notes.ts'
 import { askMeasures, askStatus, NativeNodes } from './route/nodes.ts'
 import { askOutcome } from './route/outcome.ts'
 import { pingOf } from './route/ping.ts'
@@ -52,7 +53,7 @@ export interface NativeDriver extends CompleteDriver {
   /** Does what the option `notes` does, for a program that starts its node later. */
   keepNotes(file: NoteFile): void
   /** Ends the leases of a dead program. */
-  revokeLeases(leases: readonly NotedLease[]): Promise<void>
+  revokeLeases(this: void, leases: readonly NotedLease[]): Promise<void>
 }
 
 /**

@@ -2,7 +2,6 @@
 
 import { randomBytes } from 'node:crypto'
 import {
-  access,
   closeSync,
   existsSync,
   fstatSync,
@@ -12,7 +11,9 @@ import {
   readFileSync,
   readlinkSync,
   renameSync,
+  stat,
   statfsSync,
+  statSync,
   unlinkSync,
   utimes,
   utimesSync,
@@ -142,6 +143,8 @@ export class DirectoryLock {
   readonly #directory: string
   readonly #path: string
   readonly #text: string
+  /** A copy of the directory has another one. Undefined on file systems whose numbers may change. */
+  readonly #inode: number | undefined
   readonly #touching: NodeJS.Timeout
   #kernel: KernelLock | undefined
   #seenAt = performance.now()
@@ -180,6 +183,7 @@ export class DirectoryLock {
     this.#path = join(directory, NAME)
     this.#kernel = kernel
     this.#text = text
+    this.#inode = !hasKernelLocks() && isLocal(directory) ? statSync(this.#path).ino : undefined
     this.#touching = setInterval(() => this.#watch(), WATCH_MS)
     this.#touching.unref()
   }
@@ -215,7 +219,10 @@ export class DirectoryLock {
 
   #watch(): void {
     if (++this.#watches % WATCHES_A_TOUCH === 0) this.#touch()
-    else access(this.#path, (error) => hasCode(error, 'ENOENT') && this.#touch())
+    stat(this.#path, (error, found) => {
+      const isLost = error === null ? found.ino !== (this.#inode ?? found.ino) : hasCode(error, 'ENOENT')
+      if (isLost && !this.#isReleased) this.#lose()
+    })
   }
 
   #touch(): void {
@@ -315,7 +322,7 @@ function lost(directory: string): TroupeError {
       { details: { directory } },
     )
   const cause = existsSync(join(directory, NAME))
-    ? `this process was suspended, and another process has taken over its data directory ${directory}`
+    ? `this process was suspended, and another process has taken over its data directory ${directory}, or the directory was deleted and replaced`
     : `files of the data directory ${directory} were deleted, or another process has taken over the directory and ended`
   return new TroupeError(
     'DIRECTORY_IN_USE',

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import type { LeaseNotes, NotedLease } from '../../native/client/lease/lease-notes.ts'
+import type { LeaseNotes, NotedLease } from '../../native/client/route/lease-notes.ts'
 import { describeProcess, stateOfProcess } from './directory-lock.ts'
 import { tolerate } from './disk-error.ts'
 

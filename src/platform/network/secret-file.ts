@@ -15,10 +15,15 @@ export async function readSecretFile(path: string): Promise<readonly Uint8Array[
 }
 
 /** Returns the secret that the settings name, directly or by a file. */
-export function secretOf({ secret, secretFile }: Pick<Settings, 'secret' | 'secretFile'>): Uint8Array | undefined {
-  if (secretFile === undefined) return secret === undefined ? undefined : new TextEncoder().encode(secret)
+export function secretOf(settings: Pick<Settings, 'secret' | 'secretFile'>): Uint8Array | undefined {
+  return secretsOf(settings)[0]
+}
+
+/** Also returns the former secret. */
+export function secretsOf({ secret, secretFile }: Pick<Settings, 'secret' | 'secretFile'>): readonly Uint8Array[] {
+  if (secretFile === undefined) return secret === undefined ? [] : [new TextEncoder().encode(secret)]
   try {
-    return secretsIn(readFileSync(secretFile), secretFile)[0]
+    return secretsIn(readFileSync(secretFile), secretFile)
   } catch (cause) {
     return unreadable(cause)
   }

@@ -12,8 +12,9 @@ import type { Environment } from '../../api/runtime/options.ts'
 const NAME = /(?:^|\n)\s*(?:export\s+)?(\w+)\s*$/
 const OWN = /^(TROUPE|OTEL)_|^POD_STOP_TIMEOUT$/
 /** `docker run --env-file` keeps quotes and comments. */
-const QUOTED = /^(["'`])(.*?)\1(?:\s+#.*)?$/s
-const COMMENT = /\s#.*/s
+const QUOTED = /^(["'`])(.*?)\1(?:\s*#.*)?$/s
+/** Neither `Disk #2` nor `Disk # 2/backups?key=k` has a comment. */
+const COMMENT = /(^|\s)#(\s[^/\\?]*)?$/
 const PATH = /^TROUPE_(DATA_DIR|SECRET_FILE|TLS_\w+|BACKUP)$/
 
 /**
@@ -34,6 +35,15 @@ function cleanValue(name: string, text: string): string {
   if (PATH.test(name) && isInUse(text)) return text
   const value = (QUOTED.exec(text)?.[2] ?? text.replace(COMMENT, '')).trim()
   return PATH.test(name) ? withHome(value) : value
+}
+
+/** Returns the variables for new folders whose values still have a part that a shell would have removed or replaced. */
+export function unusualPaths(environment: Environment): readonly string[] {
+  const clean = cleanEnvironment(environment)
+  return ['TROUPE_DATA_DIR', 'TROUPE_BACKUP'].filter((name) => {
+    const path = clean[name] ?? ''
+    return /^[$%"'`“‘]|\s#/.test(path) && !isInUse(path)
+  })
 }
 
 /** Replaces `~` at the start of a path with the home folder. */

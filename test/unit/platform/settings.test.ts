@@ -84,8 +84,24 @@ test('the file of the secret may have blank lines and short comments, and a long
     SECRET,
     [],
   ])
-  writeFileSync(secretFile, `# the secret of the cluster in staging\n${SECRET}\n`)
-  expect(warningsOf({ secretFile })).toEqual(['SECRET_UNUSUAL'])
+  for (const text of [
+    `#the secret of the cluster in staging\n${SECRET}`,
+    `${SECRET}\n# the secret of the cluster in staging`,
+  ]) {
+    writeFileSync(secretFile, text)
+    expect(warningsOf({ secretFile })).toEqual(['SECRET_UNUSUAL'])
+  }
+})
+
+test.each(['Disk #2', 'Disk # 2/b', '$HOME/b', '"b', '“b”'])('the path %s stays whole, and gets a warning', (path) => {
+  vi.stubEnv('TROUPE_BACKUP', `${path}?key=k`)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(readSettings({}, process.env).backup).toMatchObject({ target: path, key: 'k' })
+  expect(warningsOf({})).toEqual(['PATH_UNUSUAL'])
+})
+
+test('a variable that has only a comment is not set', () => {
+  expect(readSettings({}, { TROUPE_DATA_DIR: ' # none yet' }).dataDir).toBeUndefined()
 })
 
 test('a file of variables in UTF-16 gets a warning', () => {

@@ -30,7 +30,11 @@ export async function awaitResult(
   } catch (error) {
     if (obstacle === undefined || !isTroupeError(error, 'TIMEOUT')) throw error
     const { details, outcome } = error
-    throw new TroupeError('TIMEOUT', `queue '${queue}' ${obstacle}`, { details, outcome, cause: error })
+    throw new TroupeError('TIMEOUT', `queue '${queue}' ${obstacle}`, {
+      details: { ...details, obstacle },
+      outcome,
+      cause: error,
+    })
   } finally {
     timer.cancel()
   }

@@ -74,7 +74,7 @@ export interface HandlerContext<Result = unknown> {
    * `retention`, by default a day.
    *
    * If the result cannot be stored, or is too large for the flow that waits for it (64 KiB), the message is done
-   * nevertheless. `queue.request`, `queue.result` and `context.children` then reject with the reason.
+   * nevertheless. The calls that return the result, such as `queue.request`, then reject with the reason.
    */
   result(
     this: void,

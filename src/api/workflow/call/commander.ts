@@ -239,11 +239,12 @@ export class Commander {
       } catch (error) {
         if (signal?.aborted === true || !isTransient(error)) throw error
       }
-      if (clock.now() >= deadline)
-        throw new TroupeError(
-          'TIMEOUT',
-          `${this.store.nameOf(id)} did not end within ${timeout} ms, and goes on: wait again`,
-        )
+      if (clock.now() >= deadline) {
+        const hint =
+          this.programs === 0 ? '. This program knows none that lists the workflow in its option `workflows`' : ''
+        const message = `${this.store.nameOf(id)} did not end within ${timeout} ms, and goes on: wait again${hint}`
+        throw new TroupeError('TIMEOUT', message)
+      }
       if (isAsked || (isFaked && round === 0)) continue
       await pause(this.#parts, left(this.programs > 0 ? retryDelay(this.#parts, round) : POLL_MS), signal)
     }

@@ -13,7 +13,7 @@ import type { Renewals } from '../route/renewer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream } from '../stream/shard-stream.ts'
 import { KEEP_ALIVE } from './delegation.ts'
-import { REVOKE } from './lease-notes.ts'
+import { REVOKE } from './revoke.ts'
 
 const GRANT = commandVerb(LEASE_COMMAND.grant)
 const RELEASE: Verb<Done> = { ...REVOKE, isRelease: true }

@@ -2,6 +2,7 @@
 
 import { parseArgs } from 'node:util'
 import { defined, unknownName } from '../../../base/argument.ts'
+import { withHome } from '../../../platform/system/variables.ts'
 import { type Field, optionalChoice, optionalInteger, splitList } from '../../operation/field.ts'
 import type { Reading } from '../../operation/maps.ts'
 import { duration, parseDuration, time } from '../../operation/time-field.ts'
@@ -54,6 +55,11 @@ export interface Typed {
   readonly command: readonly string[]
 }
 
+/** Shells leave the `~` in `--data-dir=~/data`, and those of Windows leave each one. */
+function asPlaceholder(placeholder: string | undefined, text: string): string {
+  return /^\[?(PATH|FILE|DIRECTORY)\]?$/.test(placeholder ?? '') ? withHome(text) : text
+}
+
 /**
  * Gives typed access to the options and parameters of a command line. Each accessor throws a {@link UsageError} that
  * names the option.
@@ -83,7 +89,7 @@ export class CommandLine {
 
   /** Returns the parameter at this place; `''` when it was omitted. */
   parameter(at: number): string {
-    return this.#typed.parameters[at] ?? ''
+    return asPlaceholder(this.#syntax.parameters[at], this.#typed.parameters[at] ?? '')
   }
 
   /** Returns all parameters from this place on. */
@@ -97,7 +103,7 @@ export class CommandLine {
 
   /** Returns all values of an option that was repeated. */
   texts(flag: string): readonly string[] {
-    return this.#typed.flags.get(flag) ?? []
+    return (this.#typed.flags.get(flag) ?? []).map((text) => asPlaceholder(this.#syntax.flags[flag]?.value, text))
   }
 
   /** Reads a field from an option, or from the parameter at a place. */

@@ -27,7 +27,9 @@ export const RESULT_ROUTES: Routes = {
         .then(replyAnswer, (error: unknown) => {
           const id = isTroupeError(error, 'OUTCOME_UNKNOWN') ? error.details.message : undefined
           if (typeof id !== 'string') throw error
-          const text = `message ${id} was sent, but its result is not known yet: wait for it with GET /api/result`
+          const { cause } = error as TroupeError
+          const why = isTroupeError(cause) && cause.details.obstacle !== undefined ? ` (${cause.message})` : ''
+          const text = `message ${id} was sent, but its result is not known yet${why}: wait for it with GET /api/result`
           throw new TroupeError('OUTCOME_UNKNOWN', text, { details: { id } })
         }),
   }),

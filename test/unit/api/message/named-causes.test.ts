@@ -13,7 +13,7 @@ async function failureOf(prepare: (troupe: Troupe) => unknown): Promise<unknown>
   const request = troupe.queue(jobs).request(1, { timeout: 1000 })
   const failure = request.catch((error) => error)
   await pass(1001)
-  return Promise.race([failure, 'the request still waits'])
+  return Promise.race([failure, Promise.resolve('the request still waits')])
 }
 
 test.each<[string, (troupe: Troupe) => unknown]>([
@@ -26,6 +26,15 @@ test.each<[string, (troupe: Troupe) => unknown]>([
 test('a request to a slow worker does not blame a missing one', async () => {
   const failure = await failureOf((troupe) => troupe.queue(jobs).work(() => new Promise(() => {})))
   expect(failure).toMatchObject({ code: 'OUTCOME_UNKNOWN', message: expect.not.stringContaining('worker') })
+})
+
+test('the wait for a run that no program executes names the option `workflows`', async () => {
+  const stage = new Stage()
+  const run = await stage.start(
+    stage.open(),
+    defineWorkflow('w', () => 1),
+  )
+  await expect(stage.world.until(run.result({ timeout: 1000 }))).rejects.toThrow('`workflows`')
 })
 
 const napping = defineWorkflow('nap', (run, at: number) => run.sleep(new Date(at)))

@@ -1,20 +1,11 @@
-/** The notes by which the leases of a dead program end before their ttl. */
+/** Revokes leases. */
 
 import { isTransient, LONG_PAUSES, retry } from '../../../call/retry.ts'
 import { encodeLease, LEASE_COMMAND } from '../../format/command/lease.ts'
 import { commandVerb, type Done } from '../route/body.ts'
+import type { NotedLease } from '../route/lease-notes.ts'
 import type { Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
-
-export interface NotedLease {
-  readonly shard: number
-  readonly id: number
-}
-
-export interface LeaseNotes {
-  /** Notes a lease where it outlasts the process. The returned function says that the lease is over. */
-  add(lease: NotedLease): () => void
-}
 
 /** A lease may be revoked twice, so the command needs no session and may be sent again. */
 export const REVOKE: Verb<Done> = { ...commandVerb(LEASE_COMMAND.revoke), isWrite: false }
