@@ -2,7 +2,7 @@ import { expectTypeOf, test } from 'vitest'
 import {
   defineMap,
   defineQueue,
-  type defineWorkflow,
+  defineWorkflow,
   type ExactMapSchemaOptions,
   type ExactQueueOptions,
   type MapDefinition,
@@ -33,5 +33,15 @@ test('options that may be of two kinds of maps do not compile', () => {
   ) =>
     // @ts-expect-error: the kind of the map decides its type
     defineMap('users', options)
+  expectTypeOf(define).toBeFunction()
+})
+
+test('options whose types depend on a condition do not compile', () => {
+  const define = (input: StandardSchema<string> | undefined, values: 'json' | undefined) => [
+    // @ts-expect-error: the input would be unchecked
+    defineWorkflow('w', async (_, text) => text, { input }),
+    // @ts-expect-error: the date may arrive as a string
+    defineQueue<{ at: Date }>('q', { values }),
+  ]
   expectTypeOf(define).toBeFunction()
 })

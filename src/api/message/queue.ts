@@ -267,12 +267,15 @@ export function defineQueue<
   Result = unknown,
   Schema extends StandardSchema = never,
   ResultSchema extends StandardSchema = never,
+  Mark = never,
 >(
   name: string,
   options?: AnyQueueOptions<
     Schema,
     [ResultSchema] extends [never] ? StandardSchema<unknown, Result> : SelfFitting<ResultSchema>
-  >,
+  > &
+    // No call fits. `Parameters<typeof defineQueue>` takes the first branch.
+    (unknown extends Mark ? unknown : { readonly error: 'the type of an option must not depend on a condition' }),
 ): QueueDefinition<Value, Value, Result>
 export function defineQueue(name: string, given: object = {}): QueueDefinition<unknown> {
   const options: AnyQueueOptions = given

@@ -113,7 +113,7 @@ export class PostgresQueues implements Queues {
       return {
         questions: all.map(({ id }) => ({ kind: 'consumer', numbers: [id, this.#parts.poll.program] })),
         answered: (answers) => {
-          for (const [at, { health }] of all.entries()) if (answers[at] === 0) health.wake()
+          for (const [at, { checkIn }] of all.entries()) if (answers[at] === 0) checkIn.wake()
         },
       }
     },
@@ -154,7 +154,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   /** Negative if the consumer isolates suspects. */
   readonly id: bigint
   /** Lets the consumer write its row, and look for lost messages. */
-  readonly health = new Wakeup()
+  readonly checkIn = new Wakeup()
   readonly #parts: CommitParts
   readonly #settling: Settling
   readonly #queue: NamedQueue
@@ -333,7 +333,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   async #attend(signal: AbortSignal): Promise<void> {
     const { notifier, poll } = this.#parts
     const { name } = this.#queue
-    const wakeup = notifier.add(topicOf('consumers', name), this.health)
+    const wakeup = notifier.add(topicOf('consumers', name), this.checkIn)
     const questionOf = ({ lease }: PostgresMessage): Question => ({
       kind: 'delivery',
       name,

@@ -36,9 +36,11 @@ export interface AnyWorkflowOptions<Input, Schema, Schemas, Rules> extends Workf
 
 /**
  * Options that a call must have, which leaves `Mark` at `never`. So a call without options has one signature and a plain
- * error. In `Parameters<typeof defineWorkflow>`, they are optional.
+ * error. No options fit, because they lack `error`. In `Parameters<typeof defineWorkflow>`, they are optional and fit.
  */
-export type OptionsArgument<Options, Mark> = unknown extends Mark ? [options?: Options] : [options: Options]
+export type OptionsArgument<Options, Mark> = unknown extends Mark
+  ? [options?: Options]
+  : [options: Options & { readonly error: 'the type of an option must not depend on a condition' }]
 
 const OPTIONS: ReadonlySet<string> = new Set([
   'input',

@@ -13,7 +13,7 @@ import { CLEAR_MAP, DELETE_KEY, GET_KEY, PREFIX, SET_KEY, SETTLE_CONFLICT } from
 import type { PlacedEvent } from '../http/stream.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
 import type { ConflictItem, EntryChange, EntryItem } from '../schema/answer/maps.ts'
-import { entryItem, listedItem, previewItem } from '../schema/entry.ts'
+import { entryItem, isEndless, listedItem, previewItem } from '../schema/entry.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { VALUE_LIMIT } from '../schema/message.ts'
 import { meantMap, readKey } from '../service/map-handle.ts'
@@ -150,7 +150,7 @@ interface KeysQuery {
 }
 
 /** Returns a page of the items that `scan` yields in the order of their keys. */
-async function keysOf<Found, Item extends Pick<EntryItem, 'key' | 'valueCharacters'>>(
+async function keysOf<Found, Item extends Pick<EntryItem, 'key' | 'valueStart' | 'valueCharacters'>>(
   { prefix = '', after, limit }: KeysQuery,
   scan: (range: { readonly from: string; readonly until?: string; readonly limit: number }) => AsyncIterable<Found>,
   itemOf: (found: Found) => Item,
@@ -163,7 +163,7 @@ async function keysOf<Found, Item extends Pick<EntryItem, 'key' | 'valueCharacte
     if (page.isFull && last !== undefined) return { items: page.items, next: last.key }
     const item = itemOf(found)
     // A cut value counts in full, because the server has read all of it.
-    page.add(item, item.valueCharacters)
+    page.add(item, isEndless(item) ? Number.POSITIVE_INFINITY : item.valueCharacters)
   }
   return { items: page.items }
 }

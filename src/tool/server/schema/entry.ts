@@ -32,10 +32,16 @@ export function listedItem(entry: AnyEntry, payloads: boolean): EntryItem {
 export function previewItem(entry: AnyEntry, limit: number): EntryItem {
   const item = entryItem(entry, false)
   try {
-    return hasCrdtValue(entry) ? item : { ...item, ...cutValue(entry.value, limit) }
+    const preview = hasCrdtValue(entry) ? item : { ...item, ...cutValue(entry.value, limit) }
+    return isEndless(preview) ? { ...preview, unreadable: 'the value is too large as JSON' } : preview
   } catch (error) {
     return { ...item, unreadable: messageOf(error) }
   }
+}
+
+/** Whether the server has given up turning a value into JSON, as happens after seconds with many shared parts. */
+export function isEndless({ valueStart, valueCharacters }: Pick<EntryItem, 'valueStart' | 'valueCharacters'>): boolean {
+  return valueStart !== undefined && valueCharacters === undefined
 }
 
 /** Describes a key that was read. An absent key has the revision 0, and no value. */

@@ -32,7 +32,7 @@ test('the wait for a run that no program executes names the option `workflows`',
   const stage = new Stage()
   const run = await stage.start(
     stage.open(),
-    defineWorkflow('w', () => 1),
+    defineWorkflow('w', async () => 1),
   )
   await expect(stage.world.until(run.result({ timeout: 1000 }))).rejects.toThrow('`workflows`')
 })

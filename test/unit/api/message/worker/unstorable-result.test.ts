@@ -31,7 +31,7 @@ test.each([
   ['TOO_LARGE', undefined, 'x'.repeat(2_000_000)],
 ] as const)('a request rejects with %s if its result cannot be stored (values: %s)', async (code, values, value) => {
   const { troupe, pass } = openWorld()
-  const queue = troupe.queue(defineQueue('q', values === undefined ? {} : { values }))
+  const queue = troupe.queue(values === undefined ? defineQueue('q') : defineQueue<unknown>('q', { values }))
   queue.work((_, { result }) => result(value))
   const answer = queue.request(1).catch((error) => ({ rejected: error }))
   await pass(1000)

@@ -205,3 +205,13 @@ test('a page of cut values ends after a few large ones, and the next page contin
   expect(JSON.stringify(page).length).toBeLessThan(1000)
   expect(await ask(`${PREVIEWS}&after=e`)).toMatchObject({ items: [{ key: 'f' }] })
 })
+
+test('a page of cut values ends at a value that is too large as JSON', { tags: 'long' }, async () => {
+  let shared: unknown[] = []
+  for (let depth = 0; depth < 30; depth++) shared = [shared, shared]
+  for (const key of 'ab') await time.until(api.troupe.map(defineMap('m')).set(key, shared))
+  expect(await ask(PREVIEWS)).toMatchObject({
+    items: [{ unreadable: expect.stringContaining('too large') }],
+    next: 'a',
+  })
+})
