@@ -8,7 +8,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -71,8 +71,9 @@ async function runCommand() {
 async function runProgram() {
   const [, program = ''] = /^```js\r?\n(.*?)^```/ms.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? []
   writeFileSync(join(project, 'app.mjs'), program)
+  const stderr = `troupe: this node keeps its data in ${join(realpathSync(project), 'data')}\n`
   for (const visit of [1, 2])
-    assert.deepEqual(await node(project, ['app.mjs']), { stdout: `sent to ann\nvisit ${visit}\n`, stderr: '' })
+    assert.deepEqual(await node(project, ['app.mjs']), { stdout: `sent to ann\nvisit ${visit}\n`, stderr })
 }
 
 /** Drivers and integrations need their optional peers, which the project borrows from this checkout. */

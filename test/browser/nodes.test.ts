@@ -78,7 +78,10 @@ describe.skipIf(browserPath === undefined)("the console's view of nodes and prog
     await go('maps')
     await seen('1 key in conflict')
     await press('notes')
-    await expect.poll(rows('Keys'), LONG_TIMEOUT).toEqual([['agreed'], ['todo', 'in conflict']])
+    await expect.poll(rows('Keys'), LONG_TIMEOUT).toEqual([
+      ['agreed', '"one"'],
+      ['todo', expect.stringMatching(/milk|tea/), 'in conflict'],
+    ])
     expect(await rows('Keys')()).toHaveLength(2)
     await press('in conflict')
     await seen('milk')

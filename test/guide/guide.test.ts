@@ -98,6 +98,8 @@ describe('the code blocks of README and docs', () => {
 /** Commands of other programs, which are not checked. */
 const FOREIGN = [
   'node',
+  'nodemon',
+  'tsx',
   'esbuild',
   'bun',
   'deno',

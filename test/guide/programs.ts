@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
-import { root } from '../process/os-process.ts'
+import { DATA_PLACE, root } from '../process/os-process.ts'
 import { blocksIn } from './blocks.ts'
 import { type Page, type PageServer, SERVERS } from './pages/page.ts'
 
@@ -100,7 +100,10 @@ export async function run(
     () => rmSync(data, { recursive: true, force: true }),
   )
   // A busy machine can stop the event loop of the program, which is no fault of the page.
-  const warnings = stderr.split('\n').filter((line) => line !== '' && !/EVENT_LOOP_BLOCKED|--trace-warnings/.test(line))
+  const warnings = stderr
+    .replace(DATA_PLACE, '')
+    .split('\n')
+    .filter((line) => line !== '' && !/EVENT_LOOP_BLOCKED|--trace-warnings/.test(line))
   expect(warnings).toEqual([])
   const outputs = stdout.split('\n== ').slice(1)
   return new Map(

@@ -28,7 +28,7 @@ interface Run {
 function run(program: string, env: NodeJS.ProcessEnv = {}): Run {
   const source = `import * as troupe from '${entry}'; const { open, defineMap, handleSignals } = troupe; ${program}`
   const child = spawn(process.execPath, ['--input-type=module', '--eval', source], {
-    env: { ...process.env, TROUPE_LOG_LEVEL: 'info', ...env },
+    env: { ...process.env, TROUPE_LOG_LEVEL: 'info,disk=warn', ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   cleanups.push(() => child.kill('SIGKILL'))

@@ -25,7 +25,7 @@ const TIMEOUT_MS = 180_000
 const WAIT_NOTICE = /^(troupe [a-z -]+|.*TroupeWarning: `open`) waits for .*\n(\(Use `node --trace-warnings .*\n)?/gm
 
 /** The line that every program with a node prints at its start. */
-const DATA_PLACE = /^troupe: this node keeps .*\n/gm
+export const DATA_PLACE = /^troupe: this node keeps .*\n/gm
 
 const running = new Set<OsProcess>()
 
