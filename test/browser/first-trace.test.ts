@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { endAll, main, OsProcess, troupe } from '../process/os-process.ts'
+import { endAll, main, OsProcess, troupe, withDevPorts } from '../process/os-process.ts'
 import { browserPath, launchBrowser } from './site.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
@@ -14,7 +14,7 @@ test.skipIf(browserPath === undefined)(
     const directory = mkdtempSync(join(tmpdir(), 'troupe-dev-'))
     const browser = await launchBrowser()
     try {
-      const dev = new OsProcess(process.execPath, [main, 'dev', '--json', '--data-dir', join(directory, 'data')])
+      const dev = new OsProcess(process.execPath, [main, 'dev', '--json', '--data-dir', await withDevPorts(directory)])
       await dev.says('"event":"ready"')
       const line = dev.stdout.split('\n').find((text) => text.includes('"event":"ready"')) ?? ''
       const ready: { readonly console: string; readonly nodes: readonly { readonly address: string }[] } =

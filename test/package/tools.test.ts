@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { freePorts, until } from '../process/os-process.ts'
+import { DATA_PLACE, freePorts, until } from '../process/os-process.ts'
 import { command, PRINTED, PROGRAM, Project, recipe, usePackedFile } from './project.ts'
 
 usePackedFile()
@@ -136,6 +136,7 @@ test('four workers of pm2 run the program on one directory', async () => {
       .filter((name) => name.includes(kind))
       .map((name) => readFileSync(join(logs, name), 'utf8'))
       .join('')
+      .replace(DATA_PLACE, '')
   try {
     await project.run(command('npx pm2'))
     await until(() => logged('-out').match(/visit/g)?.length === 4 || logged('-error') !== '')

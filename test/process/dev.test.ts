@@ -3,12 +3,13 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { open } from '../../src/entry/index.ts'
-import { endAll, main, OsProcess, root, troupe, until } from './os-process.ts'
+import { endAll, main, OsProcess, root, troupe, until, withDevPorts } from './os-process.ts'
 
 let directory: string
 
-function begin(): void {
+async function begin(): Promise<void> {
   directory = mkdtempSync(join(tmpdir(), 'troupe-dev-'))
+  await withDevPorts(join(directory, 'data'))
 }
 
 async function end(): Promise<void> {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { open, type Troupe } from '../../src/entry/index.ts'
-import { endAll, main, OsProcess, troupe, until } from './os-process.ts'
+import { endAll, main, OsProcess, troupe, until, withDevPorts } from './os-process.ts'
 
 let directory: string
 let connect: string
@@ -12,7 +12,7 @@ let client: Troupe
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'troupe-drill-'))
-  dev = new OsProcess(process.execPath, [main, 'dev', '--json', '--data-dir', directory])
+  dev = new OsProcess(process.execPath, [main, 'dev', '--json', '--data-dir', await withDevPorts(directory)])
   await dev.says('"event":"ready"')
   const ready = dev.stdout.split('\n').find((line) => line.includes('"event":"ready"')) ?? ''
   const { nodes }: { nodes: readonly { address: string }[] } = JSON.parse(ready)

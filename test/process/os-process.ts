@@ -1,8 +1,9 @@
 /** An OS process that a test has started: its output, how it ended, and a way to make sure that it is gone. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
@@ -143,6 +144,13 @@ export async function freePorts(count: number): Promise<number[]> {
     if ((await reserve(port)) && (await isFree(port))) found.add(port)
   }
   return [...found]
+}
+
+/** Gives `troupe dev` ports of its own in this data directory. Two that start at once would choose the same ones. */
+export async function withDevPorts(directory: string): Promise<string> {
+  mkdirSync(directory, { recursive: true })
+  writeFileSync(join(directory, 'ports.json'), JSON.stringify(await freePorts(3)))
+  return directory
 }
 
 /** A port is free until its server starts, and while it restarts. So tests agree on its owner by an abstract socket. */

@@ -21,8 +21,11 @@ async function watchNextEngine(): Promise<(file: string) => Promise<unknown>> {
   await session.post('NodeWorker.enable', { waitForDebuggerOnStart: false })
   onTestFinished(() => session.disconnect())
   return (file) => {
-    const expression = `while (!process.getBuiltinModule('fs').existsSync(${JSON.stringify(file)}))
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)`
+    // The inspector interrupts any code, even another `Atomics.wait`. So the thread blocks in a task of its own.
+    const expression = `Promise.resolve().then(() => {
+      while (!process.getBuiltinModule('fs').existsSync(${JSON.stringify(file)}))
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
+    })`
     const message = JSON.stringify({ id: 1, method: 'Runtime.evaluate', params: { expression } })
     return session.post('NodeWorker.sendMessageToWorker', { sessionId, message })
   }

@@ -30,8 +30,8 @@ export const SIGN = { beats: 0, isExempt: 1, isAsking: 2, dueAt: 3 } as const
 const LAST_QUESTION_MS: Millis = 1_000
 const MOST_FRAMES = 200
 
-/** Fake timers that a test installs later do not replace these copies, and Jest does not delete them after a test. */
-const [processNanos, wallTime] = [hrtime.bigint.bind(hrtime), Date.now]
+/** Fake timers that a test installs later do not replace this copy. */
+const processNanos = hrtime.bigint.bind(hrtime)
 const signs = new Int32Array(new SharedArrayBuffer(16))
 /** Set once this thread is watched. */
 let reviewExemption: (() => void) | undefined
@@ -77,7 +77,8 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
     const before = use
     use = performance.eventLoopUtilization()
     const isIdle = performance.eventLoopUtilization(use, before).utilization < IDLE_SHARE
-    const pause = isIdle ? untilBeat(wallTime(), IDLE_BEAT_MS) : BEAT_MS
+    // The beats outlast a test, after which Jest deletes a fake `Date`.
+    const pause = isIdle ? untilBeat(performance.timeOrigin + performance.now(), IDLE_BEAT_MS) : BEAT_MS
     setTimeout(beat, pause).unref()
     Atomics.store(signs, SIGN.dueAt, isIdle ? processMs() + pause : processMs())
     Atomics.add(signs, SIGN.beats, 1)
