@@ -73,7 +73,7 @@ function isAlive(pid: number): boolean {
 describe('one `troupe dev`', () => {
   let shared: Awaited<ReturnType<typeof startDev>>
   beforeAll(async () => {
-    begin()
+    await begin()
     shared = await startDev()
   })
   afterAll(end)

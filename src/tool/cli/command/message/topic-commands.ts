@@ -114,10 +114,7 @@ const reset = commandOf(RESET_GROUP, ON_TOPIC, {
   examples: [
     ['troupe topic reset orders billing --to earliest', 'read all records again'],
     ['troupe topic reset orders billing --to 2031-12-24T18:00Z', 'read all records since then again'],
-    [
-      'troupe topic reset orders billing --to 0:120,1:95',
-      'set these partitions; the others stay where they are',
-    ],
+    ['troupe topic reset orders billing --to 0:120,1:95', 'set these partitions; the others stay where they are'],
   ],
   notes: [
     `Fails with CONFLICT while the group has members: end them first. An unknown group is refused if the topic has
