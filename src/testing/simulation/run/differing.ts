@@ -149,7 +149,8 @@ async function run(
   const cluster = new SimulatedCluster({ ...drawn, network: QUIET, syncMs: [0.1, 0.2], limits })
   cluster.start()
   const drivers: readonly [DriverOf, DriverOf] = [
-    (ports) => memoryDriver({ shards: 1 }, { ...ports, planCron }),
+    // `remember` takes a lock only on a driver with this name.
+    (ports) => ({ ...memoryDriver({ shards: 1 }, { ...ports, planCron }), name: 'native' }),
     (ports) => cluster.connect(ports.clock, cluster.nodes, SIZES),
   ]
   const { burstPauseMs, overtimeMs } = timing
