@@ -5,7 +5,7 @@ image: ""
 # Required. A Secret whose key `secret` has the secret of the cluster.
 secretName: ""
 
-# automatic: three pods keep all data, and the others are spares. manual: each pod keeps a share of the data.
+# automatic: three pods keep all data, and the others are stand-bys or spares. manual: each pod keeps a share of the data.
 roles: automatic
 # From 3 to 64. With autoscaling, this is the least number.
 replicas: 3
