@@ -39,7 +39,8 @@ import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
 export interface OpenHooks {
   /**
    * Called when the node of this process stops by itself: its disk has failed (`DISK_FAILED`,
-   * `DATA_DAMAGED`), its data directory was deleted (`DIRECTORY_UNUSABLE`), another process has its data directory or its name (`DIRECTORY_IN_USE`), the cluster refuses it
+   * `DATA_DAMAGED`), its data directory was deleted (`DIRECTORY_UNUSABLE`),
+   * another process has its data directory or its name (`DIRECTORY_IN_USE`), the cluster refuses it
    * (`WRONG_CLUSTER`), or it found an internal contradiction (`INTERNAL`). `troupe.signal` aborts with the error. Calls
    * fail with the error too, or with `OUTCOME_UNKNOWN` if they may have had an effect.
    *

@@ -8,12 +8,15 @@ import { COMMAND } from './system/command.ts'
 import { cleanEnvironment, unusualPaths, withHome } from './system/variables.ts'
 
 const PATHS = ['dataDir', 'secretFile', 'tlsCertificate', 'tlsKey', 'tlsAuthority'] as const
-/** `node --env-file` makes this name of a file in UTF-16, and loses all of its variables. */
+/** `node --env-file` reads a file in UTF-16 as one variable, whose name begins like this. */
 const OF_UTF_16 = /^\ufffd\ufffd/
 
 const UNUSUAL_SECRET = /^(["'`]).*\1$|^\s|\s$|^#.*\s|\s#\s/s
 
-/** The `troupe` command has cleaned its variables already. The paths become absolute, because the application may change its working directory. */
+/**
+ * Returns the settings with absolute paths, because the application may change its working directory. The `troupe` command
+ * cleans its variables itself, and a second pass would cut a quoted value.
+ */
 export function readSettings(options: Parameters<typeof parseOptions>[0], environment: Environment): Settings {
   const settings = parseOptions(options, COMMAND.isRunning ? environment : cleanEnvironment(environment))
   const { backup } = settings
@@ -28,7 +31,7 @@ export function readSettings(options: Parameters<typeof parseOptions>[0], enviro
   }
 }
 
-/** Also reads the file of the secret, so that a wrong one fails before anything has started. */
+/** Warns of likely mistakes. It also reads the file of the secret, so that a wrong one fails before anything has started. */
 export function warnOfSettings(settings: Settings, log: Log): void {
   const warn = (code: string, message: string): void => log.add({ level: 'warn', module: 'program', code, message })
   if (Object.keys(process.env).some((name) => OF_UTF_16.test(name)))

@@ -28,7 +28,7 @@ export interface SignalOptions {
 
 /** The extra time for closing the Troupe. After it, a process that hangs is ended. */
 const CLOSE_MS: Millis = 5_000
-/** After how long a terminal learns why the process has not ended. */
+/** After this time, the process tells its terminal why it has not ended. */
 const NOTICE_MS: Millis = 3_000
 /** The exit codes of signals: 128 plus the signal's number, as in shells. */
 const EXIT_CODES = { SIGINT: 130, SIGTERM: 143, SIGBREAK: 149, shutdown: 143 } as const

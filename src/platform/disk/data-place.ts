@@ -5,7 +5,7 @@ import type { ProcessLog } from '../log/process-log.ts'
 import { COMMAND } from '../system/command.ts'
 import { processWide } from '../system/process-wide.ts'
 
-/** Does not repeat the last place of this process, because tests and hot reloads open many nodes. */
+/** Stays silent if the process has just named the same place, because tests and hot reloads open many nodes. */
 export function tellDataPlace({ dataDir, durability }: Settings, log: ProcessLog): void {
   const message =
     dataDir === undefined || durability === 'memory'

@@ -143,7 +143,7 @@ export class DirectoryLock {
   readonly #directory: string
   readonly #path: string
   readonly #text: string
-  /** A copy of the directory has another one. Undefined on file systems whose numbers may change. */
+  /** The inode of the lock file, which differs in a copy. Undefined on file systems whose inodes may change. */
   readonly #inode: number | undefined
   readonly #touching: NodeJS.Timeout
   #kernel: KernelLock | undefined

@@ -173,7 +173,7 @@ async function expectDiagnosis(hosts: Hosts, culprits: readonly string[]): Promi
   return text
 }
 
-test.for(CASES)('the healthy nodes are fast again 15 s after $fault, and `troupe doctor` blames none', async (row) => {
+test.for(CASES)('healthy nodes are fast again 15 s after $fault, and `doctor` names the culprits', async (row) => {
   const hosts = await begin(row)
   const leader = await hosts.leader()
   const [follower = '', bystander = ''] = NODES.filter((node) => node !== leader)

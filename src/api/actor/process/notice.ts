@@ -35,7 +35,7 @@ export class DownSignal {
   readonly monitor: Monitor
   /** The name that was watched; undefined if a reference was watched. */
   readonly name: string | undefined
-  /** The exit reason; `'noproc'` if the actor had ended before, `'noconnection'` if its program is out of reach. */
+  /** The exit reason; `'noproc'` if the actor is already gone when the monitor starts, `'noconnection'` if its program is out of reach. */
   readonly reason: ExitReason
 
   /** @internal */

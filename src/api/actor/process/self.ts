@@ -94,8 +94,8 @@ export class Self {
   }
 
   /**
-   * Watches another actor: its end brings exactly one notice, with the reason. `'noproc'` means that it had ended
-   * before, `'noconnection'` that its program is out of reach. With a name instead of a reference, `monitor` watches
+   * Watches another actor: its end brings exactly one notice, with the reason. `'noproc'` means that it is already
+   * gone. `'noconnection'` means that its program is out of reach. With a name instead of a reference, `monitor` watches
    * the actor that has this name now.
    */
   monitor(actor: ActorRef | string): ActorMonitor {

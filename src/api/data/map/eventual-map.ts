@@ -200,7 +200,7 @@ export interface EventualCalls<Value> {
    */
   clear(options?: EventualCallOptions): Promise<number>
   /**
-   * Gives a key a new time to live, by default that of the map. With Infinity the key no longer expires. The result's
+   * Gives a key a new time to live, by default that of the map. With Infinity the key never expires. The result's
    * `existed` is false if the node had no value for the key.
    */
   touch(key: string, ttl?: Duration, options?: EventualCallOptions): Promise<EventualDeletion>

@@ -493,7 +493,7 @@ export interface TroupeMap<Value, Input = Value> {
   delete(key: string, options?: MapWriteOptions): Promise<Written & { readonly existed: boolean }>
 
   /**
-   * Gives a key a new time to live, by default that of the map. With Infinity the key no longer expires. The result's
+   * Gives a key a new time to live, by default that of the map. With Infinity the key never expires. The result's
    * `existed` is false if the key was absent. Like every write, this gives the key a new revision, and watches see it.
    *
    * @example
@@ -576,8 +576,8 @@ export interface TroupeMap<Value, Input = Value> {
    * that a forgotten `return` erases nothing; use `delete` to remove a key.
    *
    * The `timeout` and `signal` of `update` cover all attempts together. When they end the call, a later result of
-   * `change` is not written. Later writes of the key within this program wait for the update, but a `change` that takes
-   * longer than a second no longer delays them.
+   * `change` is not written. Later writes of the key within this program wait for the update. A slow `change` delays them
+   * for at most a second.
    *
    * @example
    * await map.update('visits', (count = 0) => count + 1, { timeout: '2s' })
