@@ -28,7 +28,7 @@ export const CLOCKS = [
   {
     name: 'clocks: let the first leader trust its own clock',
     file: TIME,
-    find: 'majority.earliestAfter(machine.time / 1000 - lead, now);',
+    find: 'majority.earliestAfter(machine.time / 1000 - lead, now, this.#ports.voters());',
     replace: 'this.#clock.wallTime();',
     seeds: 30,
     options: WRONG_STARTS,
@@ -36,7 +36,7 @@ export const CLOCKS = [
   {
     name: 'clocks: let a leader follow its own clock',
     file: TIME,
-    find: 'const difference = Math.min(Math.max(date, majority.earliest(now)), latest) - date;',
+    find: 'const difference = Math.min(Math.max(date, majority.earliest(now, voters)), latest) - date;',
     replace: 'const difference = this.#clock.wallTime() - date;',
     seeds: 30,
     options: WRONG_STARTS,

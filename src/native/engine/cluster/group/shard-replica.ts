@@ -109,7 +109,13 @@ export class ShardReplica {
     this.#ports = ports
     this.watches = new Watches(machine)
     this.#invalidations = new Invalidations(machine, ports)
-    this.time = new LeaderTime({ machine, clock: ports.clock, majority: ports.majority, level: ports.level })
+    this.time = new LeaderTime({
+      machine,
+      clock: ports.clock,
+      majority: ports.majority,
+      level: ports.level,
+      voters: () => ports.core.configuration.incoming,
+    })
     // Begin each object with a named field. Otherwise V8 gives the ports of each shard another shape, which is slow.
     const parts = { time: this.time, machine, ...ports }
     this.#dueTimer = new DueTimer(parts, () => {

@@ -3,6 +3,7 @@
  * clocks of a majority, but not their jumps. See decision 8.
  */
 
+import type { NodeId } from '../../../../base/identity.ts'
 import type { Clock, Millis, TimePorts, Timer, WallMillis } from '../../../../base/time.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
 import { capped, DOUBT, FIRST_DATE, type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
@@ -23,6 +24,8 @@ export interface LeaderTimePorts {
   readonly machine: Pick<Machine, 'time' | 'calendar'>
   /** The level that the members have agreed on. */
   level(): Level
+  /** The voters of the shard. */
+  voters(): readonly NodeId[]
 }
 
 /**
@@ -153,7 +156,7 @@ export class LeaderTime {
     const { majority, machine } = this.#ports
     const [carried, lead] = [this.#carried(now), this.#lead]
     if (machine.calendar.doubt !== DOUBT.none) return carried
-    const confirmed = majority.earliestAfter(machine.time / 1000 - lead, now)
+    const confirmed = majority.earliestAfter(machine.time / 1000 - lead, now, this.#ports.voters())
     // Earlier versions do not tell their wall clocks, and a new shard has nothing to lose.
     const trustsOwn = mayTrustOwn || machine.time === 0 || this.#ports.level() < LEVEL_0_4
     const date = trustsOwn && !Number.isFinite(confirmed) ? this.#clock.wallTime() : confirmed
@@ -166,9 +169,10 @@ export class LeaderTime {
     const carried = this.#carried(now)
     const date = carried - this.#lead
     const isStrict = this.#ports.level() >= LEVEL_0_4
-    const earliest = majority.earliest(now)
+    const voters = this.#ports.voters()
+    const earliest = majority.earliest(now, voters)
     const isAlone = !isStrict && !Number.isFinite(earliest)
-    const nearest = isAlone ? this.#clock.wallTime() : Math.min(Math.max(date, earliest), majority.latest(now))
+    const nearest = isAlone ? this.#clock.wallTime() : Math.min(Math.max(date, earliest), majority.latest(now, voters))
     const difference = nearest - date
     // Lower levels cannot correct the calendar. There the time itself jumps, or runs slowly until the clocks have caught up.
     if (!isStrict && this.#hasStayed(difference, now) && difference > 0) return carried + difference
@@ -181,8 +185,9 @@ export class LeaderTime {
     const { majority, machine } = this.#ports
     const { doubt } = machine.calendar
     const date = this.#carried(now) - this.#lead
-    const latest = majority.latest(now)
-    const difference = Math.min(Math.max(date, majority.earliest(now)), latest) - date
+    const voters = this.#ports.voters()
+    const latest = majority.latest(now, voters)
+    const difference = Math.min(Math.max(date, majority.earliest(now, voters)), latest) - date
     const isGuess = this.#isGuess || doubt === DOUBT.guessed
     // Clocks need not prove themselves if they end a guess, correct a gross error, or undo a step back.
     const isPlausible = isGuess || (difference < 0 ? difference < -GROSS_MICROS / 1000 : difference < 2 * this.#lead)

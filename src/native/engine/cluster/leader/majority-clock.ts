@@ -15,6 +15,16 @@ interface Offset {
   readonly most: Millis
 }
 
+/** By how much the clocks of a majority are ahead of the own one. */
+interface Bounds {
+  readonly earliest: Millis
+  readonly latest: Millis
+  /** The least lead of each clock from `earliest` to `latest`, ascending; empty without a majority. */
+  readonly between: readonly Millis[]
+}
+
+const UNKNOWN: Bounds = { earliest: Number.NEGATIVE_INFINITY, latest: Number.POSITIVE_INFINITY, between: [] }
+
 export interface MajorityPorts {
   readonly clock: Clock
   members(): readonly NodeId[]
@@ -26,6 +36,9 @@ export interface MajorityPorts {
  * While a majority of the clocks is right, the true time lies between `earliest` and `latest`: a majority has reached the
  * first, and a majority has not passed the second. With all members in reach, both are the median. With two of three,
  * they are the two clocks.
+ *
+ * A shard on other nodes may elect a leader while no majority of the members is in reach. Its `voters` count then,
+ * unless it has only one.
  */
 export class MajorityClock implements Clock {
   readonly #ports: MajorityPorts
@@ -36,10 +49,7 @@ export class MajorityClock implements Clock {
   /** When the own wall clock was last read, and what it said. */
   #readAt: Millis = Number.NaN
   #wallTime: WallMillis = Number.NaN
-  /** By how much each clock from `earliest` to `latest` is at least ahead of the own one, ascending. */
-  #between: readonly Millis[] = []
-  #earliest: Millis = Number.NEGATIVE_INFINITY
-  #latest: Millis = Number.POSITIVE_INFINITY
+  #bounds = UNKNOWN
   /** The bounds that were last reported as a jump. */
   #reported: Offset = { least: Number.NEGATIVE_INFINITY, most: Number.POSITIVE_INFINITY }
 
@@ -55,28 +65,29 @@ export class MajorityClock implements Clock {
   /** The own wall clock, unless a majority contradicts it. */
   wallTime(): WallMillis {
     const own = this.#read(this.now())
-    const error = Math.min(Math.max(0, this.#earliest), this.#latest)
+    const error = Math.min(Math.max(0, this.#bounds.earliest), this.#bounds.latest)
     return Math.abs(error) > TOLERANCE_MS ? own + error : own
   }
 
   /** The time that a majority of the clocks has reached at `now`; -Infinity without a majority. */
-  earliest(now: Millis): WallMillis {
-    return this.#ownAt(now) + this.#earliest
+  earliest(now: Millis, voters?: readonly NodeId[]): WallMillis {
+    return this.#ownAt(now) + this.#boundsFor(voters).earliest
   }
 
   /** The time that a majority of the clocks has not passed at `now`; Infinity without a majority. */
-  latest(now: Millis): WallMillis {
-    return this.#ownAt(now) + this.#latest
+  latest(now: Millis, voters?: readonly NodeId[]): WallMillis {
+    return this.#ownAt(now) + this.#boundsFor(voters).latest
   }
 
   /**
    * Like `earliest`, but skips the clocks that are before `passed` if a later one is nearer to it. Otherwise `passed` itself
    * may be a little ahead, and the later clock wrong.
    */
-  earliestAfter(passed: WallMillis, now: Millis): WallMillis {
+  earliestAfter(passed: WallMillis, now: Millis, voters?: readonly NodeId[]): WallMillis {
     const own = this.#read(now)
-    const earliest = own + this.#earliest
-    const later = own + (this.#between.find((ahead) => own + ahead >= passed - TOLERANCE_MS) ?? this.#earliest)
+    const bounds = this.#boundsFor(voters)
+    const earliest = own + bounds.earliest
+    const later = own + (bounds.between.find((ahead) => own + ahead >= passed - TOLERANCE_MS) ?? bounds.earliest)
     return later - passed <= passed - earliest ? later : earliest
   }
 
@@ -134,7 +145,16 @@ export class MajorityClock implements Clock {
 
   #compare(own: Millis): void {
     this.#sleep.note(own)
-    const members = this.#ports.members()
+    this.#own = own
+    this.#bounds = this.#boundsOf(this.#ports.members())
+  }
+
+  #boundsFor(voters: readonly NodeId[] = []): Bounds {
+    return this.#bounds === UNKNOWN && voters.length > 1 ? this.#boundsOf(voters) : this.#bounds
+  }
+
+  #boundsOf(members: readonly NodeId[]): Bounds {
+    const own = this.#own
     const peers = members.flatMap((node) => this.#peers.get(node) ?? [])
     // A peer agrees exactly with this node if the way of its answer explains the difference.
     const others = peers.filter(({ least, most }) => own < least || own > most)
@@ -143,9 +163,8 @@ export class MajorityClock implements Clock {
       [...agreeing, ...others.map((offset) => offset[end] - own)].sort((one, other) => one - other)
     const majority = Math.floor(members.length / 2) + 1
     const spare = 1 + peers.length - majority
-    this.#own = own
-    this.#between = spare < 0 ? [] : sorted('least').slice(spare, majority)
-    this.#earliest = this.#between[0] ?? Number.NEGATIVE_INFINITY
-    this.#latest = (spare < 0 ? undefined : sorted('most')[majority - 1]) ?? Number.POSITIVE_INFINITY
+    if (spare < 0) return UNKNOWN
+    const between = sorted('least').slice(spare, majority)
+    return { between, earliest: between[0] ?? UNKNOWN.earliest, latest: sorted('most')[majority - 1] ?? UNKNOWN.latest }
   }
 }

@@ -42,7 +42,7 @@ class Computer implements Clock {
 /** The time of a shard on a single node, whose log ends at `applied`. */
 function timeOn(clock: Computer, applied: number, level = LEVEL_0_3, calendar = ON_TIME): LeaderTime {
   const majority = new MajorityClock({ clock, members: () => [], jumped: () => {} })
-  return new LeaderTime({ clock, majority, machine: { time: applied, calendar }, level: () => level })
+  return new LeaderTime({ clock, majority, machine: { time: applied, calendar }, level: () => level, voters: () => [] })
 }
 
 const millis = (time: LeaderTime) => time.next() / 1000

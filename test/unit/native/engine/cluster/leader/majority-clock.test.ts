@@ -71,3 +71,17 @@ test('an answer that was under way for long does not make a right clock seem beh
   majority.told('n1' as NodeId, NOW - 5000, TRUE - 4000)
   expect(boundsOf(majority)).toEqual([0, 0])
 })
+
+test('the voters of a shard count while no majority of the members is heard, but never a single one', () => {
+  const boundsFor = (majority, ...voters) => [
+    majority.earliest(NOW, voters) - TRUE,
+    majority.latest(NOW, voters) - TRUE,
+  ]
+  const majority = viewOf([0, undefined, undefined])
+  majority.told('n3' as NodeId, NOW, TRUE + 9000)
+  expect(boundsFor(majority, 'n0', 'n3', 'n4')).toEqual([0, 9000])
+  expect(boundsFor(majority, 'n0', 'n1', 'n4')).toEqual([-Infinity, Infinity])
+  expect(boundsFor(majority, 'n0')).toEqual([-Infinity, Infinity])
+  majority.told('n1' as NodeId, NOW, TRUE)
+  expect(boundsFor(majority, 'n0', 'n3', 'n4')).toEqual([0, 0])
+})
