@@ -102,7 +102,6 @@ export class Host<Message, Request, Output, Write, Event> {
   #isStopped = false
   #marker: Timer | undefined
   #lazyExecution: Timer | undefined
-  #idleSince: Millis = 0
 
   constructor(ports: HostPorts) {
     this.#ports = ports
@@ -340,15 +339,10 @@ export class Host<Message, Request, Output, Write, Event> {
   }
 
   #markWhenIdle(now: Millis): void {
-    this.#idleSince = now
-    if (this.#marker !== undefined) return
-    const mark = () => {
-      this.#marker = undefined
-      const at = this.#idleSince + IDLE_MS
-      if (this.#ports.clock.now() < at) this.#marker = this.#ports.scheduler.at(at, mark)
-      else if (!this.#isCommitting) this.#guard(() => this.#startCommit())
-    }
-    this.#marker = this.#ports.scheduler.at(this.#idleSince + IDLE_MS, mark)
+    this.#marker?.cancel()
+    this.#marker = this.#ports.scheduler.at(now + IDLE_MS, () => {
+      if (!this.#isCommitting) this.#guard(() => this.#startCommit())
+    })
   }
 
   /**
