@@ -1,6 +1,6 @@
 /** Counts the round trips of each call in virtual time, on the replica that leads all shards and on one that does not. */
 
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import type { Millis } from '../../src/base/time.ts'
 import { defineEntity, defineMap, defineQueue, defineWorkflow, type Troupe } from '../../src/entry/index.ts'
 import { Replica } from './replica.ts'
@@ -26,10 +26,13 @@ beforeAll(async () => {
     if (at < SIDES.length) programs.set(SIDES[at] as Side, troupe)
   }
   await scene.pass(3000)
-  const { nodes, network } = scene.cluster
-  for (const from of nodes) for (const to of nodes) if (from !== to) network.delay(from, to, ROUND_TRIP_MS / 2)
+  delayAll(scene)
 })
 afterAll(() => scene.close())
+
+function delayAll({ cluster: { nodes, network } }: Scene): void {
+  for (const from of nodes) for (const to of nodes) if (from !== to) network.delay(from, to, ROUND_TRIP_MS / 2)
+}
 
 /** Makes five calls, each with an id of its own, and returns the median of their round trips. */
 async function count(side: Side, call: (id: string) => Promise<unknown>): Promise<number> {
@@ -59,8 +62,6 @@ describe.each(SIDES)('on the %s', (side) => {
       handled()
       context.result(1)
     })
-    // A program compares its clock with that of the engine before its first entity.
-    await scene.settled(Promise.all('abcdefgh'.split('').map((id) => troupe().entity(cart, id).add())))
     await scene.pass(1000)
   })
 
@@ -102,6 +103,10 @@ describe.each(SIDES)('on the %s', (side) => {
 
   row('`request`', { leader: 2, follower: 4 }, () => jobs().request(1))
 
+  row('the list of locks', { leader: 1, follower: 1 }, () => troupe().cluster.locks())
+
+  row('the list of schedules', { leader: 1, follower: 1 }, () => troupe().schedules.list())
+
   // The next three rows also depend on which program owns the shard of each id.
   row('the first call of an entity', { leader: 4, follower: 4 }, (id) => troupe().entity(cart, id).add())
 
@@ -119,4 +124,21 @@ describe.each(SIDES)('on the %s', (side) => {
     await scene.pass(3000)
     expect(done / 3).toBeGreaterThanOrEqual(150)
   })
+})
+
+test('an entity loads while its program compares the clocks, which it does once a minute', async () => {
+  const alone = await Scene.begin()
+  onTestFinished(() => alone.close())
+  const troupe = new Replica(alone, 'program', alone.leader).open({ entities: [cart] })
+  await alone.settled(troupe.entity(cart, 'first').add())
+  await alone.pass(61_000)
+  delayAll(alone)
+  const began = alone.now
+  const endedAt = await alone.settled(
+    troupe
+      .entity(cart, 'second')
+      .add()
+      .then(() => alone.now),
+  )
+  expect(Math.round((endedAt - began) / ROUND_TRIP_MS)).toBe(2)
 })

@@ -324,8 +324,10 @@ export class Instance implements Before {
       const stored = this.#stored ?? (await this.#loaded(request))
       engineClock.reached(stored?.record.timers.get(request.due.timer)?.at ?? 0)
     }
-    if (engineClock.isStale)
-      await this.#throughOutage(request, () => engineClock.compare(this.#shard.definition.map, this.id, {}))
+    if (!engineClock.isStale) return
+    const compared = this.#throughOutage(request, () => engineClock.compare(this.#shard.definition.map, this.id, {}))
+    // Load the entity meanwhile, which saves a round trip.
+    await Promise.all([compared, this.#stored ?? this.#loaded(request)])
   }
 
   /** Removes the record that a deletion has left, or waits once more if runs may still repeat their steps. */

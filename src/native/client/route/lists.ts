@@ -40,17 +40,23 @@ export async function readList<Item>(
   return (await Promise.all(shards.map(readShard))).flat()
 }
 
-/** Reads the shards one after the other, from `first` on. `read` returns the key after which the next page begins. */
+/**
+ * Reads all shards from `first` on, and asks for their first pages at once. `read` gets the pages in order, and returns the
+ * key after which the next one begins.
+ */
 export async function readPages(
   router: Router,
   { encode, first = '' }: Pick<ListQuery<unknown>, 'encode'> & { readonly first?: string },
   options: CallOptions,
   read: (answer: Uint8Array) => string | undefined,
 ): Promise<void> {
-  for (const shard of await router.whenReady(options)) {
-    for (let after: string | undefined = first; after !== undefined; ) {
-      const from: string = after
-      after = read(await router.ask(ASK, shard, options, (writer) => encode(writer, from, PAGE_LIMIT)))
-    }
-  }
+  const ask = (shard: number, after: string): Promise<Uint8Array> =>
+    router.ask(ASK, shard, options, (writer) => encode(writer, after, PAGE_LIMIT))
+  const shards = await router.whenReady(options)
+  // Copy each page, because it is a view of its frame.
+  const firsts = await Promise.all(
+    shards.map(async (shard) => ({ shard, page: new Uint8Array(await ask(shard, first)) })),
+  )
+  for (const { shard, page } of firsts)
+    for (let after = read(page); after !== undefined; ) after = read(await ask(shard, after))
 }
