@@ -64,6 +64,14 @@ test('a race between a worker and the duplicate of its message is no difference 
   expect(describeResult(found)).toBe('no difference')
 })
 
+test('if prefetched messages of two keys come again in another order after a crash, the drivers agree without the crash', async () => {
+  const calls = [
+    180628773, 425902545, 3899447283, 838963351, 534589569, 2790933372, 1404478666, 3728999368, 2477832641, 302556969,
+    4261315798, 2527354082,
+  ]
+  expect(describeResult(await compare({ seed: 1022, calls }))).toBe('no difference')
+})
+
 test('messages of a key keep their order when a process uses two definitions of the queue', async () => {
   const scene = await Scene.begin({ nodes: 1 })
   const { troupe } = scene.application()

@@ -275,15 +275,18 @@ class Forgetting {
   #latest: Forgetting['calls']
 
   /** @param made how many calls there were up to the end of this slot */
-  note({ calls }: Slot, made: number, memory: readonly string[], engine: readonly string[]): void {
+  note({ calls, crashes }: Slot, made: number, memory: readonly string[], engine: readonly string[]): void {
     if (calls.length > 0) this.#latest = [made - calls.length, calls.length]
-    const keysOf = (news: readonly string[]): string[] =>
-      news.flatMap((text) => /^received .*? key: (.*?), value: /.exec(text)?.[1] ?? [])
+    const keysOf = (news: readonly string[], kind = 'received'): string[] =>
+      news.flatMap((text) => (text.startsWith(kind) ? (/ key: (.*?), value: /.exec(text)?.[1] ?? []) : []))
     const [expected, found] = this.#keys
     expected.push(...keysOf(memory))
     found.push(...keysOf(engine))
     let differs = without(engine, memory).includes('a watch ends COMPACTED')
     while (expected.length > 0 && found.length > 0) if (expected.shift() !== found.shift()) differs = true
+    // The next leader delivers the prefetched messages of a worker again, in turns of its own.
+    const handled = keysOf(engine, 'a handler gets')
+    if (crashes && keysOf(memory, 'a handler gets').some((key, at) => key !== (handled[at] ?? key))) differs = true
     if (differs && this.hasCrashed) this.calls ??= this.#latest
   }
 }
