@@ -15,6 +15,7 @@
  *                          seed is one of differing, and the others take the other workloads in turn
  *   --nodes N, --shards N, --clients N
  *                          the size of the cluster
+ *   --copies N             the voters of each shard, such as 5 with --nodes 5
  *   --seconds N            the virtual time of a seed
  *   --faults a,b           lets only these faults happen
  *   --small                sets small limits, so that shards refuse some calls
@@ -44,6 +45,7 @@ const OPTIONS = /** @type {const} */ ({
   from: { type: 'string', default: '1' },
   trace: { type: 'boolean', default: false },
   nodes: { type: 'string' },
+  copies: { type: 'string' },
   shards: { type: 'string' },
   clients: { type: 'string' },
   seconds: { type: 'string' },
@@ -65,6 +67,7 @@ async function main() {
   const values = readOptions(import.meta.url, OPTIONS)
   const choice = {
     ...number('nodes', values.nodes),
+    ...number('copies', values.copies),
     ...number('shards', values.shards),
     ...number('clients', values.clients),
     ...number('virtualSeconds', values.seconds),
@@ -225,7 +228,9 @@ function tellFunctions(functions) {
  */
 function replay(values, { seed, workload }) {
   if (workload === 'differing') return `npm run campaign -- differ --seed ${seed}`
-  const chosen = ['nodes', 'shards', 'clients', 'seconds', 'faults'].filter((name) => values[name] !== undefined)
+  const chosen = ['nodes', 'copies', 'shards', 'clients', 'seconds', 'faults'].filter(
+    (name) => values[name] !== undefined,
+  )
   return [
     'npm run sim --',
     `--workload ${workload} --seed ${seed}`,

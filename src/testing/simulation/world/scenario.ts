@@ -122,6 +122,8 @@ export interface Scenario {
   readonly nodes: number
   /** How many of these nodes are enough to found the cluster. Undefined: all. */
   readonly founders?: number
+  /** How many voters each shard has, if there are enough nodes. Undefined: three, and five in every twentieth seed. */
+  readonly copies?: number
   /** The number of shards. */
   readonly shards: number
   /** The number of clients in `simulate`. Other workloads have programs instead. */
@@ -164,7 +166,7 @@ export interface Scenario {
 }
 
 /** Settings that replace those drawn from the seed. */
-export type ScenarioChoice = Partial<Pick<Scenario, 'nodes' | 'shards' | 'clients' | 'faults'>> & {
+export type ScenarioChoice = Partial<Pick<Scenario, 'nodes' | 'copies' | 'shards' | 'clients' | 'faults'>> & {
   /** How long the faults last, in virtual time. */
   readonly duration?: Duration
   /** @deprecated Use `duration`. */
@@ -186,6 +188,7 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
   const scenario: Scenario = {
     seed,
     nodes: choice.nodes ?? nodes,
+    ...(choice.copies === undefined ? {} : { copies: choice.copies }),
     shards: choice.shards ?? shards,
     clients: choice.clients ?? clients,
     concurrency,
@@ -242,13 +245,15 @@ function hasImages(seed: number): boolean {
  */
 export function optionsOf({
   seed,
+  copies,
   network,
   loadMs,
 }: Scenario): Pick<NodeSettings, 'busyMs' | 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'windowBytes'> {
   const rare = seed % 10 === 9 ? { copies: seed % 20 === 9 ? 3 : 5, leaseReads: true, takeOverAfterMs: 12_000 } : {}
   // A window relies on a connection that loses no frame.
   const isNarrow = seed % 7 < 2 && network.mode === 'stream'
-  return { ...rare, busyMs: loadMs && loadMs / 16, windowBytes: isNarrow ? 256 : undefined }
+  const chosen = copies === undefined ? {} : { copies }
+  return { ...rare, ...chosen, busyMs: loadMs && loadMs / 16, windowBytes: isNarrow ? 256 : undefined }
 }
 
 /**
