@@ -36,7 +36,7 @@ export const CLOCKS = [
   {
     name: 'clocks: let a leader follow its own clock',
     file: TIME,
-    find: 'const difference = Math.min(Math.max(date, majority.earliest(now, voters)), latest) - date;',
+    find: 'const difference = Math.min(Math.max(date, majority.earliest(now)), latest) - date;',
     replace: 'const difference = this.#clock.wallTime() - date;',
     seeds: 30,
     options: WRONG_STARTS,

@@ -326,8 +326,8 @@ export class Instance implements Before {
     }
     if (!engineClock.isStale) return
     const compared = this.#throughOutage(request, () => engineClock.compare(this.#shard.definition.map, this.id, {}))
-    // Load the entity meanwhile, which saves a round trip.
-    await Promise.all([compared, this.#stored ?? this.#loaded(request)])
+    // Load the entity meanwhile, which saves a round trip. The load of a repair must not outlive its request.
+    await Promise.all([compared, request.order === undefined && (this.#stored ?? this.#loaded(request))])
   }
 
   /** Removes the record that a deletion has left, or waits once more if runs may still repeat their steps. */

@@ -273,22 +273,33 @@ class Forgetting {
   /** The keys of the messages that each driver has delivered, and the other one has not matched yet. */
   readonly #keys: readonly [string[], string[]] = [[], []]
   #latest: Forgetting['calls']
+  /** The calls and the news of the last slot, if it had a crash. */
+  #crashed: (Late & Pick<Forgetting, 'calls'>) | undefined
 
   /** @param made how many calls there were up to the end of this slot */
   note({ calls, crashes }: Slot, made: number, memory: readonly string[], engine: readonly string[]): void {
+    const crashed = this.#crashed
+    // The next leader delivers prefetched messages again, and may begin with another key.
+    if (crashed !== undefined && areSwapped([...crashed.memory, ...memory], [...crashed.engine, ...engine]))
+      this.calls ??= crashed.calls
     if (calls.length > 0) this.#latest = [made - calls.length, calls.length]
-    const keysOf = (news: readonly string[], kind = 'received'): string[] =>
-      news.flatMap((text) => (text.startsWith(kind) ? (/ key: (.*?), value: /.exec(text)?.[1] ?? []) : []))
+    this.#crashed = crashes ? { calls: this.#latest, memory, engine } : undefined
+    const keysOf = (news: readonly string[]): string[] =>
+      news.flatMap((text) => /^received .*? key: (.*?), value: /.exec(text)?.[1] ?? [])
     const [expected, found] = this.#keys
     expected.push(...keysOf(memory))
     found.push(...keysOf(engine))
     let differs = without(engine, memory).includes('a watch ends COMPACTED')
     while (expected.length > 0 && found.length > 0) if (expected.shift() !== found.shift()) differs = true
-    // The next leader delivers the prefetched messages of a worker again, in turns of its own.
-    const handled = keysOf(engine, 'a handler gets')
-    if (crashes && keysOf(memory, 'a handler gets').some((key, at) => key !== (handled[at] ?? key))) differs = true
     if (differs && this.hasCrashed) this.calls ??= this.#latest
   }
+}
+
+/** Whether the first messages in which the handlers of the drivers differ have only changed places. */
+function areSwapped(...news: readonly [readonly string[], readonly string[]]): boolean {
+  const [one = [], other = []] = news.map((texts) => texts.filter((text) => text.startsWith('a handler gets')))
+  const at = one.findIndex((text, turn) => text !== other[turn])
+  return at >= 0 && one.includes(other[at] ?? '', at) && other.includes(one[at] ?? '', at)
 }
 
 /**

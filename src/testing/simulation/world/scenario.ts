@@ -3,6 +3,7 @@
  * and its faults.
  */
 
+import { checkChoice } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { eitherName } from '../../../base/former-names.ts'
 import { pick, type SeededRandom } from '../../../base/random.ts'
@@ -122,7 +123,7 @@ export interface Scenario {
   readonly nodes: number
   /** How many of these nodes are enough to found the cluster. Undefined: all. */
   readonly founders?: number
-  /** How many voters each shard has, if there are enough nodes. Undefined: three, and five in every twentieth seed. */
+  /** How many voters each shard has, 3 or 5, if there are enough nodes. Undefined: three, and five in every twentieth seed. */
   readonly copies?: number
   /** The number of shards. */
   readonly shards: number
@@ -174,6 +175,7 @@ export type ScenarioChoice = Partial<Pick<Scenario, 'nodes' | 'copies' | 'shards
 }
 
 export function drawScenario(seed: number, choice: ScenarioChoice, random: SeededRandom): Scenario {
+  checkChoice('copies', choice.copies ?? 3, [3, 5])
   // Draw every setting, also those that the caller has set, so that the rest of the scenario stays the same.
   const nodes = pick(random, [1, 3, 3, 3, 3, 5, 5])
   const shards = pick(random, [1, 1, 2, 3])

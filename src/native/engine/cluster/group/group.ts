@@ -172,6 +172,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       last: () => this.core.last.index,
       applied: () => this.applied.index,
       term: () => this.core.term,
+      voters: () => [...new Set([ports.self, ...this.core.configuration.incoming])],
       peers: () => this.core.configuration.incoming.filter((node) => node !== ports.self && this.#isConnected(node)),
       ask: (to, question) => ports.ask(to, shard, question),
       repaired: (from) => ports.observe({ type: 'piece-repaired', group: this.id, from }),

@@ -56,6 +56,8 @@ export interface ShardPorts extends TimePorts {
   /** The last index that the replica has executed. */
   applied(): LogIndex
   term(): number
+  /** The voters of the group, with this node. */
+  readonly voters: () => readonly NodeId[]
   peers(): readonly NodeId[]
   ask(to: NodeId, question: Question): void
   sendHandoverNote(to: NodeId, note: Uint8Array): void
@@ -114,7 +116,7 @@ export class ShardReplica {
       clock: ports.clock,
       majority: ports.majority,
       level: ports.level,
-      voters: () => ports.core.configuration.incoming,
+      voters: ports.voters,
     })
     // Begin each object with a named field. Otherwise V8 gives the ports of each shard another shape, which is slow.
     const parts = { time: this.time, machine, ...ports }

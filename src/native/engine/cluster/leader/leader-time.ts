@@ -24,7 +24,7 @@ export interface LeaderTimePorts {
   readonly machine: Pick<Machine, 'time' | 'calendar'>
   /** The level that the members have agreed on. */
   level(): Level
-  /** The voters of the shard. */
+  /** The voters of the shard, with this node. */
   voters(): readonly NodeId[]
 }
 
@@ -169,10 +169,9 @@ export class LeaderTime {
     const carried = this.#carried(now)
     const date = carried - this.#lead
     const isStrict = this.#ports.level() >= LEVEL_0_4
-    const voters = this.#ports.voters()
-    const earliest = majority.earliest(now, voters)
+    const earliest = majority.earliest(now)
     const isAlone = !isStrict && !Number.isFinite(earliest)
-    const nearest = isAlone ? this.#clock.wallTime() : Math.min(Math.max(date, earliest), majority.latest(now, voters))
+    const nearest = isAlone ? this.#clock.wallTime() : Math.min(Math.max(date, earliest), majority.latest(now))
     const difference = nearest - date
     // Lower levels cannot correct the calendar. There the time itself jumps, or runs slowly until the clocks have caught up.
     if (!isStrict && this.#hasStayed(difference, now) && difference > 0) return carried + difference
@@ -185,9 +184,8 @@ export class LeaderTime {
     const { majority, machine } = this.#ports
     const { doubt } = machine.calendar
     const date = this.#carried(now) - this.#lead
-    const voters = this.#ports.voters()
-    const latest = majority.latest(now, voters)
-    const difference = Math.min(Math.max(date, majority.earliest(now, voters)), latest) - date
+    const latest = majority.latest(now)
+    const difference = Math.min(Math.max(date, majority.earliest(now)), latest) - date
     const isGuess = this.#isGuess || doubt === DOUBT.guessed
     // Clocks need not prove themselves if they end a guess, correct a gross error, or undo a step back.
     const isPlausible = isGuess || (difference < 0 ? difference < -GROSS_MICROS / 1000 : difference < 2 * this.#lead)

@@ -36,9 +36,6 @@ export interface MajorityPorts {
  * While a majority of the clocks is right, the true time lies between `earliest` and `latest`: a majority has reached the
  * first, and a majority has not passed the second. With all members in reach, both are the median. With two of three,
  * they are the two clocks.
- *
- * A shard on other nodes may elect a leader while no majority of the members is in reach. Its `voters` count then,
- * unless it has only one.
  */
 export class MajorityClock implements Clock {
   readonly #ports: MajorityPorts
@@ -70,22 +67,25 @@ export class MajorityClock implements Clock {
   }
 
   /** The time that a majority of the clocks has reached at `now`; -Infinity without a majority. */
-  earliest(now: Millis, voters?: readonly NodeId[]): WallMillis {
-    return this.#ownAt(now) + this.#boundsFor(voters).earliest
+  earliest(now: Millis): WallMillis {
+    return this.#ownAt(now) + this.#bounds.earliest
   }
 
   /** The time that a majority of the clocks has not passed at `now`; Infinity without a majority. */
-  latest(now: Millis, voters?: readonly NodeId[]): WallMillis {
-    return this.#ownAt(now) + this.#boundsFor(voters).latest
+  latest(now: Millis): WallMillis {
+    return this.#ownAt(now) + this.#bounds.latest
   }
 
   /**
    * Like `earliest`, but skips the clocks that are before `passed` if a later one is nearer to it. Otherwise `passed` itself
    * may be a little ahead, and the later clock wrong.
+   *
+   * @param voters those of a shard, with this node. A shard can elect a leader while most members are down. A majority of
+   * its voters counts then, unless it has only one.
    */
-  earliestAfter(passed: WallMillis, now: Millis, voters?: readonly NodeId[]): WallMillis {
+  earliestAfter(passed: WallMillis, now: Millis, voters: readonly NodeId[] = []): WallMillis {
     const own = this.#read(now)
-    const bounds = this.#boundsFor(voters)
+    const bounds = this.#bounds === UNKNOWN && voters.length > 1 ? this.#boundsOf(voters) : this.#bounds
     const earliest = own + bounds.earliest
     const later = own + (bounds.between.find((ahead) => own + ahead >= passed - TOLERANCE_MS) ?? bounds.earliest)
     return later - passed <= passed - earliest ? later : earliest
@@ -147,10 +147,6 @@ export class MajorityClock implements Clock {
     this.#sleep.note(own)
     this.#own = own
     this.#bounds = this.#boundsOf(this.#ports.members())
-  }
-
-  #boundsFor(voters: readonly NodeId[] = []): Bounds {
-    return this.#bounds === UNKNOWN && voters.length > 1 ? this.#boundsOf(voters) : this.#bounds
   }
 
   #boundsOf(members: readonly NodeId[]): Bounds {

@@ -72,16 +72,13 @@ test('an answer that was under way for long does not make a right clock seem beh
   expect(boundsOf(majority)).toEqual([0, 0])
 })
 
-test('the voters of a shard count while no majority of the members is heard, but never a single one', () => {
-  const boundsFor = (majority, ...voters) => [
-    majority.earliest(NOW, voters) - TRUE,
-    majority.latest(NOW, voters) - TRUE,
-  ]
-  const majority = viewOf([0, undefined, undefined])
-  majority.told('n3' as NodeId, NOW, TRUE + 9000)
-  expect(boundsFor(majority, 'n0', 'n3', 'n4')).toEqual([0, 9000])
-  expect(boundsFor(majority, 'n0', 'n1', 'n4')).toEqual([-Infinity, Infinity])
-  expect(boundsFor(majority, 'n0')).toEqual([-Infinity, Infinity])
+test('the voters of a shard confirm a stop while no majority of the members is heard, but never a single one', () => {
+  const majority = viewOf([9000, undefined, undefined])
+  const confirmedBy = (...voters) => majority.earliestAfter(TRUE - 60_000, NOW, voters) - TRUE
+  majority.told('n3' as NodeId, NOW, TRUE + 5000)
+  expect(confirmedBy('n0', 'n3', 'n4')).toBe(5000)
+  expect(confirmedBy('n0', 'n1', 'n4')).toBe(-Infinity)
+  expect(confirmedBy('n0')).toBe(-Infinity)
   majority.told('n1' as NodeId, NOW, TRUE)
-  expect(boundsFor(majority, 'n0', 'n3', 'n4')).toEqual([0, 0])
+  expect(confirmedBy('n0', 'n3', 'n4')).toBe(0)
 })
