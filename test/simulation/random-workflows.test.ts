@@ -10,6 +10,10 @@ test.each(SEEDS)('random workflows keep the five rules of runs under the faults 
   expect(failure, `npm run sim -- --workload runs --seed ${seed} --trace`).toBeUndefined()
 })
 
+test('the timeout of a suspect waits while the step of another suspect runs alone', async () => {
+  expect((await simulateRuns(1443)).failure).toBeUndefined()
+})
+
 test('a seed of random workflows repeats its events', async () => {
   const first = await simulateRuns(7)
   expect(first.faults).toBeGreaterThan(0)

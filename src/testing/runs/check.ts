@@ -2,6 +2,7 @@
 
 import type { RunEvent, RunStatus, RunStreamEntry } from '../../api/workflow/definition/handle.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
+import { SUSPECT_LOSSES } from '../../contract/convention/message.ts'
 import type { Input } from './interpreter.ts'
 import type { Ledger, RunNotes, Wait } from './ledger.ts'
 import { STEP_ENDS, TIMEOUT_MS } from './plan.ts'
@@ -175,8 +176,19 @@ function* moves(run: Case): Iterable<string> {
   }
 }
 
-/** A run that moves may wait for its own steps. */
-function isLate({ ledger, notes }: Case, due: WallMillis, at: WallMillis): boolean {
+/** A run that moves may wait for its own steps. A suspect also waits for those of other suspects (decision 114). */
+function isLate(run: Case, due: WallMillis, at: WallMillis): boolean {
+  const { ledger, notes, runs } = run
   const ends = notes.attempts.filter(({ began }) => began <= due).map(({ ended = at }) => ended)
-  return ledger.servedMs(Math.max(due, ...ends), at) > LATE_MS
+  const suspects = isSuspect(run, at)
+    ? [...runs].filter(([, other]) => other.status !== run.status && isSuspect(other, at))
+    : []
+  const turns = suspects
+    .flatMap(([id]) => ledger.of(id).attempts)
+    .flatMap(({ ended = Infinity }) => (ended <= at ? ended : []))
+  return ledger.servedMs(Math.max(due, ...ends, ...turns), at) > LATE_MS
+}
+
+function isSuspect({ events }: StoredRun, until: WallMillis): boolean {
+  return events.filter(({ type, at }) => type === 'recovered' && at <= until).length >= SUSPECT_LOSSES
 }
