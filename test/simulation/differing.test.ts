@@ -72,6 +72,11 @@ test('if prefetched messages of two keys come again in another order after a cra
   expect(describeResult(await compare({ seed: 1022, calls }))).toBe('no difference')
 })
 
+test('a subscription that is refused for its offsets does not change the retention of its group', async () => {
+  const calls = [3764434160, 1656336227, 4020764934, 1041730313, 1860278118, 1083538104]
+  expect(describeResult(await compare({ seed: 1806, calls }))).toBe('no difference')
+})
+
 test('messages of a key keep their order when a process uses two definitions of the queue', async () => {
   const scene = await Scene.begin({ nodes: 1 })
   const { troupe } = scene.application()

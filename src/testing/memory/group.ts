@@ -148,9 +148,9 @@ export class MemoryGroup {
   }
 
   join(reader: MemoryReader): void {
-    this.#keepMs = reader.options.expires ?? this.#keepMs
     // Check the offsets first, so that an invalid one fails this call instead of a later rebalancing.
     for (const partition of this.#partitions) partition.offsetOf(reader.options.from ?? 'earliest')
+    this.#keepMs = reader.options.expires ?? this.#keepMs
     this.#members.push(reader)
     this.#rebalance()
   }
@@ -158,6 +158,8 @@ export class MemoryGroup {
   leave(reader: MemoryReader, now: Millis): void {
     const at = this.#members.indexOf(reader)
     if (at >= 0) this.#members.splice(at, 1)
+    // A subscription that was refused does not restart the retention.
+    else if (!this.isBlank) return
     this.#expiresAt = now + this.#keepMs
     this.#rebalance()
   }
