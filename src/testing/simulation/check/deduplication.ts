@@ -277,6 +277,8 @@ function inheritedDues({ seen, unseen }: Owners): Map<Life, Millis> {
     const inherited = Math.min(before, ...replaceable)
     before = isDuplicate(send) ? inherited : send.outcome === 'ok' ? dueOf(life) : Math.min(dueOf(life), inherited)
     dues.set(life, before)
+    // A redrive makes a dead letter due at once, and so also the message that replaces it.
+    if (life.deaths.length > 0) before = Math.min(before, send.invokedAt)
   }
   return dues
 }
