@@ -425,6 +425,8 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
   readonly #messages = new LinkedList<DeliveredMessage>()
   /** The number of grants of credit that the node has not confirmed. */
   #granting = 0
+  /** How often the stream was opened. */
+  #requests = 0
   credit: number
   pool: CreditPool
   /** Whether the leader checks claims and wants to know which handlers begin. */
@@ -495,7 +497,8 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
     })
     const claims = this.#begins ? claimed : undefined
     this.#isClaiming = claimed.length > 0
-    writeConsumeRequest(writer, { queue, consumer, consumption: this.#consumption.id, credit, claims, isolates })
+    const consumption = this.#consumption.id
+    writeConsumeRequest(writer, { queue, consumer, consumption, credit, claims, isolates, serial: ++this.#requests })
   }
 
   event(bytes: Uint8Array): void {

@@ -31,6 +31,8 @@ export interface ConsumeRequest {
   readonly isolates?: boolean
   /** In a report of losses of such a consumer: how many each message had when it was delivered. */
   readonly losses?: number | undefined
+  /** Counts the worker's requests to this shard, so that the leader knows a late one. Undefined before version 0.5.0. */
+  readonly serial?: number | undefined
 }
 
 /** A delivery that the consumer wants to keep, because its handler runs. */
@@ -61,6 +63,7 @@ export function writeConsumeRequest(writer: ByteWriter, request: ConsumeRequest)
     writer.u53(begunMs)
   }
   writer.u8(request.isolates === true ? ISOLATES + (request.losses ?? 0) : 1)
+  if (request.serial !== undefined) writer.u53(request.serial)
 }
 
 export function readConsumeRequest(reader: ByteReader): ConsumeRequest {
@@ -69,7 +72,11 @@ export function readConsumeRequest(reader: ByteReader): ConsumeRequest {
   const claims = readClaims(reader)
   const readsPriorities = reader.remaining > 0
   const losses = (readsPriorities ? reader.u8() : 0) - ISOLATES
-  return { ...request, claims, readsSentIds: true, readsPriorities, ...(losses >= 0 && { isolates: true, losses }) }
+  const optional = {
+    ...(losses >= 0 && { isolates: true, losses }),
+    ...(reader.remaining > 0 && { serial: reader.u53() }),
+  }
+  return { ...request, claims, readsSentIds: true, readsPriorities, ...optional }
 }
 
 function readClaims(reader: ByteReader): readonly Claim[] | undefined {

@@ -77,6 +77,8 @@ export class Consumer implements Member {
   readonly queue: string
   readonly name: string
   readonly consumption: number
+  /** See `ConsumeRequest.serial`; 0 if the client does not count. */
+  readonly serial: number
   /** The limits that all streams of the same worker to this node share. */
   readonly creditWindow: CreditWindow
   readonly #serve: () => void
@@ -116,6 +118,7 @@ export class Consumer implements Member {
     this.#isCurrent = request.readsSentIds === true
     this.#readsPriorities = request.readsPriorities === true
     this.consumption = request.consumption
+    this.serial = request.serial ?? 0
     this.#credit = Math.min(request.credit, CREDIT_LIMIT)
     this.#lastPoll = now
     this.#serve = serve

@@ -99,6 +99,12 @@ export class Deliveries {
       return
     }
     const rotation = this.#rotation(request.queue)
+    const former = rotation.consumers.find(({ consumption }) => consumption === request.consumption)
+    // A request that has taken a detour must not end the stream that has replaced it.
+    if (former !== undefined && former.serial > (request.serial ?? 0)) {
+      source.reply(id, REPLY.ended, streamEnd('moved'))
+      return
+    }
     const now = this.#ports.clock.now()
     const consumer = new Consumer(source, { id, request, now }, () => this.#serve(rotation))
     rotation.consumers.push(consumer)
@@ -109,9 +115,8 @@ export class Deliveries {
     })
     this.#consumers.add(consumer)
     if (request.claims !== undefined) this.#takeClaims(consumer, request.claims)
-    // The worker's former connection may be dead. If this request was the late one, the worker opens its stream again.
-    const former = rotation.consumers.find((other) => other !== consumer && other.consumption === request.consumption)
-    if (former !== undefined) this.#dismiss([former])
+    // The worker's former connection may be dead.
+    if (former?.isClosed === false) this.#dismiss([former])
     this.#returned([consumer])
     this.#serve(rotation)
     consumer.creditWindow.offerRoom()

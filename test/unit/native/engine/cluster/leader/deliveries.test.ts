@@ -3,7 +3,12 @@ import { ByteReader, ByteWriter } from '../../../../../../src/base/binary/bytes.
 import { Deliveries, type DeliveryPorts } from '../../../../../../src/native/engine/cluster/leader/deliveries.ts'
 import type { LeaderTime } from '../../../../../../src/native/engine/cluster/leader/leader-time.ts'
 import { Source } from '../../../../../../src/native/engine/cluster/stream/source.ts'
-import { readDelivery, readRevocation } from '../../../../../../src/native/format/wire/delivery.ts'
+import {
+  readConsumeRequest,
+  readDelivery,
+  readRevocation,
+  writeConsumeRequest,
+} from '../../../../../../src/native/format/wire/delivery.ts'
 import { REPLY } from '../../../../../../src/native/format/wire/request.ts'
 import { EventQueue } from '../../../../../../src/testing/simulation/world/event-queue.ts'
 import { bytes } from '../../machine/operations.ts'
@@ -63,6 +68,18 @@ class Scene {
 
   open(credit = CREDIT): void {
     this.#deliveries.open(this.#source, this.#stream, { queue: QUEUE, consumer: 'c', consumption: 1, credit })
+  }
+
+  /** Opens the stream of the same worker over another connection, and returns the statuses of the replies there. */
+  openElsewhere(serial: number): number[] {
+    const statuses: number[] = []
+    const source = new Source(true, () => true, [])
+    source.reply = (_, status) => void statuses.push(status)
+    const written = bytes((writer) =>
+      writeConsumeRequest(writer, { queue: QUEUE, consumer: 'c', consumption: 1, credit: CREDIT, serial }),
+    )
+    this.#deliveries.open(source, 1, readConsumeRequest(new ByteReader(written)))
+    return statuses
   }
 
   /** Opens the stream as a consumer that says when its handlers begin, and begins with the oldest message. */
@@ -271,4 +288,14 @@ test('a consumer gets messages although the request for its stream has arrived t
   scene.open()
   scene.send(1)
   expect(scene.delivered).toBe(1)
+})
+
+test('a newer request of a worker ends its stream, and a late one does not', () => {
+  const scene = new Scene()
+  scene.send(1)
+  const present = scene.openElsewhere(2)
+  expect(scene.openElsewhere(1)).toEqual([REPLY.ended])
+  expect(present).not.toContain(REPLY.ended)
+  expect(scene.openElsewhere(3)).not.toContain(REPLY.ended)
+  expect(present).toContain(REPLY.ended)
 })
