@@ -93,7 +93,7 @@ test(
       // Each node leads shards, so both versions execute the cases as leaders and as followers.
       const { cluster: leaders } = await cluster.client()
       // 0.1.0 spreads its leaders by itself, and knows no transfer.
-      const shards = (await cluster.healthy()).level >= LEVEL_0_2 ? [0, 1, 2] : []
+      const shards = ((await cluster.healthy()).level ?? 1) >= LEVEL_0_2 ? [0, 1, 2] : []
       for (const shard of shards) await leaders.transferLeadership({ shard, to: `n${shard + 1}` })
       await until(async () => new Set((await cluster.healthy()).groups.map(({ leader }) => leader)).size === 3)
       const before = (await cluster.healthy()).groups

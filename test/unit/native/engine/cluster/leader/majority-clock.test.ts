@@ -74,7 +74,7 @@ test('an answer that was under way for long does not make a right clock seem beh
 
 test('the voters of a shard confirm a stop while no majority of the members is heard, but never a single one', () => {
   const majority = viewOf([9000, undefined, undefined])
-  const confirmedBy = (...voters) => majority.earliestAfter(TRUE - 60_000, NOW, voters) - TRUE
+  const confirmedBy = (...voters: string[]) => majority.earliestAfter(TRUE - 60_000, NOW, voters as NodeId[]) - TRUE
   majority.told('n3' as NodeId, NOW, TRUE + 5000)
   expect(confirmedBy('n0', 'n3', 'n4')).toBe(5000)
   expect(confirmedBy('n0', 'n1', 'n4')).toBe(-Infinity)
