@@ -10,9 +10,12 @@ test.each(SEEDS)('random workflows keep the five rules of runs under the faults 
   expect(failure, `npm run sim -- --workload runs --seed ${seed} --trace`).toBeUndefined()
 })
 
-test('the timeout of a suspect waits while the step of another suspect runs alone', async () => {
-  expect((await simulateRuns(1443)).failure).toBeUndefined()
-})
+test.each([114, 131, 1443])(
+  'the timeout of a suspect waits for the step of another suspect (seed %i)',
+  async (seed) => {
+    expect((await simulateRuns(seed)).failure).toBeUndefined()
+  },
+)
 
 test('a seed of random workflows repeats its events', async () => {
   const first = await simulateRuns(7)

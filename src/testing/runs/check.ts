@@ -178,17 +178,28 @@ function* moves(run: Case): Iterable<string> {
 
 /** A run that moves may wait for its own steps. A suspect also waits for those of other suspects (decision 114). */
 function isLate(run: Case, due: WallMillis, at: WallMillis): boolean {
-  const { ledger, notes, runs } = run
+  const { ledger, notes } = run
   const ends = notes.attempts.filter(({ began }) => began <= due).map(({ ended = at }) => ended)
-  const suspects = isSuspect(run, at)
-    ? [...runs].filter(([, other]) => other.status !== run.status && isSuspect(other, at))
-    : []
-  const turns = suspects
-    .flatMap(([id]) => ledger.of(id).attempts)
-    .flatMap(({ ended = Infinity }) => (ended <= at ? ended : []))
+  const turns = turnsBefore(run, at)
   return ledger.servedMs(Math.max(due, ...ends, ...turns), at) > LATE_MS
 }
 
-function isSuspect({ events }: StoredRun, until: WallMillis): boolean {
-  return events.filter(({ type, at }) => type === 'recovered' && at <= until).length >= SUSPECT_LOSSES
+/** Returns the ends of the steps that other suspects have run alone while this run was a suspect too. */
+function turnsBefore(run: Case, at: WallMillis): readonly WallMillis[] {
+  const others = [...run.runs].filter(([id]) => id !== run.status.id)
+  return others.flatMap(([id, other]) =>
+    run.ledger
+      .of(id)
+      .attempts.flatMap(({ began, ended = Infinity }) =>
+        ended <= at && isSuspect(other, began) && isSuspect(run, ended - 1) ? ended : [],
+      ),
+  )
+}
+
+/** Whether the last events of a run at this time are recoveries. Signals and updates are no progress. */
+function isSuspect({ events }: StoredRun, time: WallMillis): boolean {
+  const last = events
+    .filter(({ type, at }) => at <= time && type !== 'signal' && type !== 'update')
+    .slice(-SUSPECT_LOSSES)
+  return last.length === SUSPECT_LOSSES && last.every(({ type }) => type === 'recovered')
 }
