@@ -40,3 +40,7 @@ test('keys end on time, counters count once, and caches keep their bound while k
   expect(events.some((event) => event.type === 'read' && event.staleMs > 0)).toBe(true)
   expect(coverage['range-split'] + coverage['tenant-placed']).toBeGreaterThan(0)
 })
+
+test('a full stop counts for keys whose shard elects a leader before most members are back', async () => {
+  expect((await simulateWorkload({ workload: 'expiry', seed: 361 })).failure).toBeUndefined()
+})
