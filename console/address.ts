@@ -8,6 +8,8 @@ import { signal } from '@preact/signals'
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>
 
 interface Address {
+  /** The address as the browser has it, from `#` on. */
+  readonly hash: string
   readonly page: string
   readonly query: URLSearchParams
   /** Whether the query is UTF-8. If it is not, `query` has other names than the address. */
@@ -25,15 +27,18 @@ export function linkTo(page: string, query: Query = {}): string {
   return text === '' ? `#/${page}` : `#/${page}?${text}`
 }
 
-/**
- * Changes some parameters of the page's address; undefined removes a parameter. The browser's history gets no new
- * entry.
- */
-export function changeQuery(changes: Query): void {
-  const { page, query } = address.peek()
-  const link = linkTo(page, { ...Object.fromEntries(query), ...changes })
+/** Shows another place. The browser's history gets no new entry. */
+export function replaceAddress(link: string): void {
   history.replaceState(null, '', link)
   address.value = read()
+}
+
+/**
+ * Changes some parameters of an address; undefined removes a parameter. It does nothing if the browser has left that
+ * address, which can happen some time before `hashchange` comes.
+ */
+export function changeQuery(changes: Query, { hash, page, query }: Address = address.peek()): void {
+  if (hash === location.hash) replaceAddress(linkTo(page, { ...Object.fromEntries(query), ...changes }))
 }
 
 /** Changes the filter or the order of a list, which then begins with its first page. */
@@ -55,8 +60,9 @@ export function queryText(query: Query): string {
 }
 
 function read(): Address {
-  const [page = '', query = ''] = location.hash.replace(/^#\/?/, '').split(/\?(.*)/s, 2)
-  return { page: page === '' ? 'overview' : page, query: new URLSearchParams(query), isText: isText(query) }
+  const { hash } = location
+  const [page = '', query = ''] = hash.replace(/^#\/?/, '').split(/\?(.*)/s, 2)
+  return { hash, page: page === '' ? 'overview' : page, query: new URLSearchParams(query), isText: isText(query) }
 }
 
 function isText(query: string): boolean {

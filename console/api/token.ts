@@ -4,6 +4,7 @@
  */
 
 import { signal } from '@preact/signals'
+import { linkTo, replaceAddress } from '../address.ts'
 
 /**
  * The name of the token in the browser's storage. It contains the page's address, because consoles of several clusters
@@ -67,7 +68,7 @@ function grantsOf(given: string): readonly string[] {
 function takeFromAddress(): string | undefined {
   const [, given] = LINK.exec(location.hash) ?? []
   if (given === undefined || user !== undefined) return undefined
-  history.replaceState(null, '', '#/overview')
+  replaceAddress(linkTo('overview'))
   const decoded = decodeURIComponent(given)
   localStorage.setItem(PLACE, decoded)
   return decoded

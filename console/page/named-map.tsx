@@ -8,12 +8,13 @@ import { useLive } from '../api/live.ts'
 import { MapPage } from './map.tsx'
 
 export function NamedMapPage(): VNode {
-  const { query } = address.value
+  const opened = address.value
+  const { query } = opened
   const map = query.get('map') ?? ''
   const { answer } = useLive<MapAnswer>(query.has('kind') ? undefined : `map?${queryText({ map })}`)
   const kind = answer?.kind ?? 'strong'
   useEffect(() => {
-    if (kind !== 'strong') changeQuery({ kind })
-  }, [map, kind])
+    if (kind !== 'strong') changeQuery({ kind }, opened)
+  }, [opened, kind])
   return <MapPage />
 }

@@ -23,7 +23,10 @@ export function Filter({ name, label }: FilterProps): VNode {
   }, [given])
   const changed = (value: string): void => {
     clearTimeout(timer.current)
-    timer.current = setTimeout(() => changeList({ [name]: value }), PAUSE_MS)
+    timer.current = setTimeout(() => {
+      // The field is gone if the user has left its page during the pause.
+      if (field.current !== null) changeList({ [name]: value })
+    }, PAUSE_MS)
   }
   return (
     <label class="field">

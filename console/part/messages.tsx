@@ -122,17 +122,18 @@ function useTabs(): readonly Tab[] {
  */
 function useOpening(queue: string): boolean {
   const tabs = useTabs()
-  const isOpening = !address.value.query.get('state')
+  const opened = address.value
+  const isOpening = !opened.query.get('state')
   useEffect(() => {
     if (!isOpening) return
     let isWanted = true
     void firstFilled(queue, tabs)
       .catch(() => 'waiting')
-      .then((state) => isWanted && changeQuery({ state }))
+      .then((state) => isWanted && changeQuery({ state }, opened))
     return () => {
       isWanted = false
     }
-  }, [queue, isOpening, tabs.length])
+  }, [opened, tabs.length])
   return isOpening
 }
 

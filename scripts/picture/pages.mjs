@@ -92,8 +92,10 @@ await withCluster(async (link, addresses) => {
 /** @param {Page} page @param {string} place @param {(string | RegExp)[]} presses */
 async function visit(page, place, presses) {
   await page.setViewportSize(LOOKS[0][2])
-  await page.goto(new URL(`#/${place}`, page.url()).href)
-  await page.reload()
+  const url = new URL(`#/${place}`, page.url())
+  // Leave the console first, so that it loads anew.
+  await page.goto('about:blank')
+  await page.goto(url.href)
   await loaded(page)
   for (const name of presses) {
     await page.getByRole('button', { name }).or(page.getByRole('link', { name })).first().click()

@@ -10,7 +10,7 @@ import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { open } from '../../src/entry/index.ts'
 import { fill, SCRIPT } from './data.ts'
 import { PathProxy } from './proxy.ts'
-import { browserPath, REBOUND, Site } from './site.ts'
+import { browserPath, load, REBOUND, Site } from './site.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
 const TIMEOUT_MS = 180_000
@@ -299,8 +299,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       .poll(() => client.queue(pages).stats(), { timeout: TIMEOUT_MS })
       .toMatchObject({ dead: 3, waiting: 0, leased: 0 })
     await worker.close()
-    await go(page, 'queue?queue=pages&state=dead')
-    await page.reload()
+    await load(page, 'queue?queue=pages&state=dead')
     await seen(page, 'RangeError')
     expect(await page.getByText('no font').count()).toBe(0)
     await press(page, 'Show payloads and errors')

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { defineMap, defineQueue, defineWorkflow, open, type Troupe } from '../../src/entry/index.ts'
 import { until } from '../process/os-process.ts'
 import { SCRIPT } from './data.ts'
-import { browserPath, Site } from './site.ts'
+import { browserPath, load, Site } from './site.ts'
 
 const LONG_TIMEOUT = { timeout: 180_000 }
 const TEXT =
@@ -33,8 +33,7 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
 
   async function show(place: string, width: number): Promise<void> {
     await page.setViewportSize({ width, height: 900 })
-    await page.goto(new URL(`#/${place}`, page.url()).href)
-    await page.reload()
+    await load(page, place)
   }
 
   beforeAll(async () => {

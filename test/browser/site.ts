@@ -24,6 +24,16 @@ export function launchBrowser(): Promise<Browser> {
   return chromium.launch({ executablePath: browserPath ?? '', args })
 }
 
+/**
+ * Loads the console anew at a place. `goto` and `reload` cannot do that: `goto` also returns when the page changes its
+ * own address, and `reload` then cancels the navigation.
+ */
+export async function load(page: Page, place: string): Promise<void> {
+  const url = new URL(`#/${place}`, page.url())
+  await page.goto('about:blank')
+  await page.goto(url.href)
+}
+
 export class Site {
   readonly cluster: ProcessCluster
   readonly token: string

@@ -5,7 +5,7 @@ import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
-import { browserPath, Site } from './site.ts'
+import { browserPath, load, Site } from './site.ts'
 
 /** The number of queues. */
 const QUEUES = sizeOf('console', 200)
@@ -63,10 +63,9 @@ test.skipIf(browserPath === undefined)(
           bytes += Number(response.headers()['content-length'] ?? 0)
         })
         for (const [place, text] of PAGES) {
-          await page.goto(new URL(`#/${place}`, page.url()).href)
           bytes = 0
           const began = performance.now()
-          await page.reload({ waitUntil: 'commit' })
+          await load(page, place)
           await page.locator('main').getByText(text).first().waitFor()
           const took = performance.now() - began
           if (IS_CAMPAIGN) console.log(`${name} ${place}: ${took.toFixed(0)} ms`)
