@@ -180,19 +180,23 @@ function* moves(run: Case): Iterable<string> {
 function isLate(run: Case, due: WallMillis, at: WallMillis): boolean {
   const { ledger, notes } = run
   const ends = notes.attempts.filter(({ began }) => began <= due).map(({ ended = at }) => ended)
-  const turns = turnsBefore(run, at)
-  return ledger.servedMs(Math.max(due, ...ends, ...turns), at) > LATE_MS
+  const from = Math.max(due, ...ends)
+  const turns = turnsOfOthers(run)
+  const changes = [...turns.flat(), ...run.events.map((event) => event.at)].filter((time) => time > from && time < at)
+  const times = [from, ...changes.sort((one, other) => one - other)]
+  const isWaiting = (time: WallMillis): boolean =>
+    isSuspect(run, time) && turns.some(([began, ended]) => began <= time && time < ended)
+  const delays = times.map((time, position) => (isWaiting(time) ? 0 : ledger.servedMs(time, times[position + 1] ?? at)))
+  return delays.reduce((sum, delay) => sum + delay) > LATE_MS
 }
 
-/** Returns the ends of the steps that other suspects have run alone while this run was a suspect too. */
-function turnsBefore(run: Case, at: WallMillis): readonly WallMillis[] {
-  const others = [...run.runs].filter(([id]) => id !== run.status.id)
+/** Returns the times of the steps that other runs have begun as suspects. */
+function turnsOfOthers({ runs, status, ledger }: Case): readonly (readonly [began: WallMillis, ended: WallMillis])[] {
+  const others = [...runs].filter(([id]) => id !== status.id)
   return others.flatMap(([id, other]) =>
-    run.ledger
+    ledger
       .of(id)
-      .attempts.flatMap(({ began, ended = Infinity }) =>
-        ended <= at && isSuspect(other, began) && isSuspect(run, ended - 1) ? ended : [],
-      ),
+      .attempts.flatMap(({ began, ended = began }) => (isSuspect(other, began) ? [[began, ended] as const] : [])),
   )
 }
 

@@ -10,14 +10,17 @@ import {
   idOf,
   type Life,
   type LifePromises,
+  type LifeRedrive,
   type LifeSend,
   mayBeAcknowledged,
   numberOf,
+  redrivesOf,
   TOLERANCE,
 } from './lifetime-events.ts'
 
 export interface NamePromises extends LifePromises {
   readonly kind: DeduplicationMode
+  readonly redrives: readonly LifeRedrive[]
 }
 
 /** All messages that were sent with the same deduplication id. */
@@ -236,7 +239,7 @@ function isDuplicate({ outcome, isDuplicate: isSaid }: LifeSend): boolean {
   return outcome === 'ok' && isSaid
 }
 
-/** Whether the message may have been a dead letter. A redriven message no longer owns its deduplication id. */
+/** Whether the message may have been a dead letter. Another message may have taken its deduplication id meanwhile. */
 function mayHaveDied({ send, deliveries, deaths }: Life): boolean {
   return Number.isFinite(send.ttlMs) || deaths.length > 0 || deliveries.some(({ asked }) => asked === 'reject')
 }
@@ -244,9 +247,9 @@ function mayHaveDied({ send, deliveries, deaths }: Life): boolean {
 /**
  * Checks that no message is delivered before it is due. A replacement inherits the due time of the replaced message.
  */
-function checkDelays(owners: Owners, { kind, lagMs }: NamePromises): string[] {
+function checkDelays(owners: Owners, { kind, lagMs, redrives }: NamePromises): string[] {
   const isInherited = kind === 'replace' && owners.name !== ''
-  const dues = isInherited ? inheritedDues(owners) : new Map(owners.all.map((life) => [life, dueOf(life)]))
+  const dues = isInherited ? inheritedDues(owners, redrives) : new Map(owners.all.map((life) => [life, dueOf(life)]))
   return [...dues].flatMap(([{ send, deliveries }, due]) => {
     const first = Math.min(...deliveries.map(({ at }) => at))
     // Skip messages that may have become a dead letter before they were due, because a redrive delivers them at once.
@@ -268,7 +271,7 @@ function dueOf({ send: { invokedAt, delayMs } }: Life): Millis {
  * Returns the earliest time at which each message can be due. A message inherits the due time of the message that it
  * replaced: the previous one, or one that no consumer has seen.
  */
-function inheritedDues({ seen, unseen }: Owners): Map<Life, Millis> {
+function inheritedDues({ seen, unseen }: Owners, redrives: readonly LifeRedrive[]): Map<Life, Millis> {
   const dues = new Map<Life, Millis>()
   let before = Number.NEGATIVE_INFINITY
   for (const life of seen) {
@@ -278,7 +281,8 @@ function inheritedDues({ seen, unseen }: Owners): Map<Life, Millis> {
     before = isDuplicate(send) ? inherited : send.outcome === 'ok' ? dueOf(life) : Math.min(dueOf(life), inherited)
     dues.set(life, before)
     // A redrive makes a dead letter due at once, and so also the message that replaces it.
-    if (life.deaths.length > 0) before = Math.min(before, send.invokedAt)
+    const revivals = life.deaths.flatMap((death) => redrivesOf(death, redrives))
+    before = Math.min(before, ...revivals.map(({ invokedAt }) => invokedAt))
   }
   return dues
 }

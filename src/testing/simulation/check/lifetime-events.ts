@@ -118,3 +118,11 @@ export function shardOf(id: string): string {
 export function numberOf(id: string): number {
   return Number(id.slice(id.indexOf('.') + 1))
 }
+
+/** Returns the redrives that may have brought back this dead letter. */
+export function redrivesOf({ id, reason, at }: LifeDeath, redrives: readonly LifeRedrive[]): readonly LifeRedrive[] {
+  return redrives.filter((redrive) => {
+    const isMeant = redrive.ids?.includes(id) ?? (redrive.reason === undefined || redrive.reason === reason)
+    return isMeant && redrive.returnedAt >= at
+  })
+}

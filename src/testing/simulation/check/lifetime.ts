@@ -15,6 +15,7 @@ import {
   type LifetimeKind,
   mayBeAcknowledged,
   numberOf,
+  redrivesOf,
   shardOf,
   TOLERANCE,
 } from './lifetime-events.ts'
@@ -41,7 +42,7 @@ export function checkLifetimes(history: readonly LifeEvent[], promises: LifeProm
   return [
     ...strange.map((event) => `${JSON.stringify(event)} was never sent`),
     ...all.flatMap((life) => checkIdentity(life)),
-    ...(isBounded(kind) ? checkBounded(all, promises) : checkNames(all, { ...promises, kind })),
+    ...(isBounded(kind) ? checkBounded(all, promises) : checkNames(all, { ...promises, kind, redrives })),
     ...(isBounded(kind)
       ? crowded.map((event) => `${JSON.stringify(event)}: no shard has room for more than ${limit}`)
       : []),
@@ -117,14 +118,11 @@ function checkCount({ reason, ids, limit, seen, count }: LifeRedrive): string[] 
 
 /** Checks that a dead letter is delivered again only after a redrive. */
 function checkRevival({ send, deliveries, deaths }: Life, redrives: readonly LifeRedrive[]): string[] {
-  return deaths.flatMap(({ id, reason, at }) => {
+  return deaths.flatMap((death) => {
+    const { reason, at } = death
     const again = deliveries.find(({ end, askedAt }) => end === 'ok' && askedAt > at)
     if (again === undefined) return []
-    const isBroughtBack = redrives.some((redrive) => {
-      const isMeant = redrive.ids?.includes(id) ?? (redrive.reason === undefined || redrive.reason === reason)
-      return isMeant && redrive.invokedAt < again.answeredAt && redrive.returnedAt >= at
-    })
-    return isBroughtBack
+    return redrivesOf(death, redrives).some(({ invokedAt }) => invokedAt < again.answeredAt)
       ? []
       : [`${send.content} was a dead letter (${reason}) at ${at}, and was delivered at ${again.at} without a redrive`]
   })

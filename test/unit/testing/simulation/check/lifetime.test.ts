@@ -430,3 +430,17 @@ describe('a redrive of dead letters', () => {
     expect(judge('replace', history)).toContain(report),
   )
 })
+
+test('the replacement of a dead letter is due early only after a redrive of that letter', () => {
+  const after = (...redrives: LifeRedrive[]): string =>
+    judge('replace', [
+      send('a', 0, { id: '0.1', delayMs: 60_000, ttlMs: 1000 }),
+      death('0.1', 'a', 1500),
+      send('b', 2000, { id: '0.1', delayMs: 60_000, isDuplicate: true }),
+      delivery('0.1', 'b', 2002),
+      ...redrives,
+    ])
+  expect(after(redrive(1600))).toBe('')
+  for (const redrives of [[], [redrive(1600, { ids: ['0.2'] })], [redrive(3000)]])
+    expect(after(...redrives)).toContain('b was delivered 2 ms after its send')
+})
