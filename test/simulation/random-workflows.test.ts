@@ -10,12 +10,19 @@ test.each(SEEDS)('random workflows keep the five rules of runs under the faults 
   expect(failure, `npm run sim -- --workload runs --seed ${seed} --trace`).toBeUndefined()
 })
 
-test.each([114, 131, 1443])(
+test.each([114, 131, 696, 1443])(
   'the timeout of a suspect waits for the step of another suspect (seed %i)',
   async (seed) => {
     expect((await simulateRuns(seed)).failure).toBeUndefined()
   },
 )
+
+test.each([
+  ["a run's timeout ends its wait for a signal that it has sent", 331],
+  ['a drain waits for a step that runs again after a conflict', 1832],
+])('%s (seed %i)', async (_, seed) => {
+  expect((await simulateRuns(seed)).failure).toBeUndefined()
+})
 
 test('a seed of random workflows repeats its events', async () => {
   const first = await simulateRuns(7)

@@ -4,7 +4,7 @@ import type { RunEvent, RunStatus, RunStreamEntry } from '../../api/workflow/def
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { SUSPECT_LOSSES } from '../../contract/convention/message.ts'
 import type { Input } from './interpreter.ts'
-import type { Ledger, RunNotes, Wait } from './ledger.ts'
+import type { Attempt, Ledger, RunNotes, Wait } from './ledger.ts'
 import { STEP_ENDS, TIMEOUT_MS } from './plan.ts'
 
 /** How late a run may act while some program takes work. It is less than the time of a slow step. */
@@ -178,26 +178,33 @@ function* moves(run: Case): Iterable<string> {
 
 /** A run that moves may wait for its own steps. A suspect also waits for those of other suspects (decision 114). */
 function isLate(run: Case, due: WallMillis, at: WallMillis): boolean {
-  const { ledger, notes } = run
-  const ends = notes.attempts.filter(({ began }) => began <= due).map(({ ended = at }) => ended)
-  const from = Math.max(due, ...ends)
-  const turns = turnsOfOthers(run)
-  const changes = [...turns.flat(), ...run.events.map((event) => event.at)].filter((time) => time > from && time < at)
-  const times = [from, ...changes.sort((one, other) => one - other)]
-  const isWaiting = (time: WallMillis): boolean =>
-    isSuspect(run, time) && turns.some(([began, ended]) => began <= time && time < ended)
-  const delays = times.map((time, position) => (isWaiting(time) ? 0 : ledger.servedMs(time, times[position + 1] ?? at)))
+  const { ledger, notes, runs } = run
+  const begun = notes.attempts.filter(({ began }) => began <= due)
+  const own = notes.attempts.filter((attempt) => begun.some((first) => isSameAttempt(first, attempt)))
+  const from = Math.max(due, ...own.map(({ ended = at }) => ended))
+  const changes = [...runs].flatMap(([id, { events }]) => [
+    ...events.map((event) => event.at),
+    ...ledger.of(id).attempts.flatMap(({ began, ended = at }) => [began, ended]),
+  ])
+  const times = [from, ...changes.filter((time) => time > from && time < at).sort((one, other) => one - other)]
+  const delays = times.map((time, position) =>
+    awaitsTurn(run, time) ? 0 : ledger.servedMs(time, times[position + 1] ?? at),
+  )
   return delays.reduce((sum, delay) => sum + delay) > LATE_MS
 }
 
-/** Returns the times of the steps that other runs have begun as suspects. */
-function turnsOfOthers({ runs, status, ledger }: Case): readonly (readonly [began: WallMillis, ended: WallMillis])[] {
-  const others = [...runs].filter(([id]) => id !== status.id)
-  return others.flatMap(([id, other]) =>
-    ledger
-      .of(id)
-      .attempts.flatMap(({ began, ended = began }) => (isSuspect(other, began) ? [[began, ended] as const] : [])),
-  )
+/** After a conflict, a step's function runs again within the same attempt. */
+function isSameAttempt(one: Attempt, other: Attempt): boolean {
+  return one.part === other.part && one.program === other.program && one.number === other.number
+}
+
+/** Whether the run is a suspect at this time, and another suspect runs a step. */
+function awaitsTurn(run: Case, time: WallMillis): boolean {
+  const hasTurn = ([id, other]: readonly [string, StoredRun]): boolean =>
+    id !== run.status.id &&
+    isSuspect(other, time) &&
+    run.ledger.of(id).attempts.some(({ began, ended = Infinity }) => began <= time && time < ended)
+  return isSuspect(run, time) && [...run.runs].some(hasTurn)
 }
 
 /** Whether the last events of a run at this time are recoveries. Signals and updates are no progress. */

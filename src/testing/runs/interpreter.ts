@@ -182,7 +182,8 @@ export class Interpreter {
     if (run.now() > (this.#ledger.of(run.id).fork?.at ?? 0)) messages.set(value, message)
     const refusal = await run.send(to, 'a', value).catch(codeOf)
     if (refusal === undefined) message.confirmedAt ??= this.#computer.wallTime()
-    else message.isRefused = refusal !== 'CANCELLED'
+    // The sender's own cancellation or timeout ends only its wait for the answer.
+    else message.isRefused = refusal !== 'CANCELLED' && refusal !== 'TIMEOUT'
   }
 
   async #child(run: Run, part: PartOf<'child'>, updates: readonly string[]): Promise<unknown> {
@@ -199,7 +200,13 @@ export class Interpreter {
     const { name, sort } = part
     const [computer, calledAt] = [this.#computer, run.now()]
     const work = async (context: StepContext): Promise<string> => {
-      const attempt: Attempt = { part, program: computer.name, calledAt, began: computer.wallTime() }
+      const attempt: Attempt = {
+        part,
+        program: computer.name,
+        number: context.attempt,
+        calledAt,
+        began: computer.wallTime(),
+      }
       this.#ledger.of(run.id).attempts.push(attempt)
       await this.#count(run, name, context)
       await this.#work(part, `${run.id} ${name}`, context).finally(() => (attempt.ended = computer.wallTime()))

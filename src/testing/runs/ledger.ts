@@ -27,6 +27,7 @@ export interface Wait {
 export interface Attempt {
   readonly part: PartOf<'step'>
   readonly program: string
+  readonly number: number
   readonly calledAt: WallMillis
   readonly began: WallMillis
   ended?: WallMillis
