@@ -11,7 +11,7 @@ import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
 import { RUN_TICKET, type RunHistory } from '../history/history.ts'
 import { type HistoryRecord, type NewRecord, RULES_VERSION, recordsOf } from '../history/record.ts'
-import { derived, type RunValues, tried } from '../history/values.ts'
+import { nextNonce, type RunValues, tried } from '../history/values.ts'
 import { answerRecord, noAnswer } from '../replay/requests.ts'
 
 const RUN_ASK = { type: 'ask', call: RUN_TICKET } as const
@@ -106,7 +106,7 @@ export function renew(draft: Draft, { input, signals, version }: Renewal, values
   if (head === undefined || !tidy(draft, false, values)) return
   const place = history.tickets.get(RUN_TICKET)
   const carried = [...watchersOf(draft), ...signals, ...repeatable(history, draft.now, values)]
-  const nonce = derived(head.nonce, 'next')
+  const nonce = nextNonce(head.nonce)
   const fresh = { nonce, seed: nonce, pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES, notes: NONE }
   draft.begin({ ...head, ...fresh, version, state: 'running' })
   draft.add({ type: 'start', value: input })
