@@ -10,7 +10,7 @@ test.each(SEEDS)('random workflows keep the five rules of runs under the faults 
   expect(failure, `npm run sim -- --workload runs --seed ${seed} --trace`).toBeUndefined()
 })
 
-test.each([114, 131, 696, 1443])(
+test.each([114, 131, 696, 1443, 2416, 2614])(
   'the timeout of a suspect waits for the step of another suspect (seed %i)',
   async (seed) => {
     expect((await simulateRuns(seed)).failure).toBeUndefined()
@@ -20,6 +20,8 @@ test.each([114, 131, 696, 1443])(
 test.each([
   ["a run's timeout ends its wait for a signal that it has sent", 331],
   ['a drain waits for a step that runs again after a conflict', 1832],
+  ['a fork whose answer is lost succeeds, although it has continued as new', 2602],
+  ['a detached start waits in its queue if the parent dies and no program takes it', 3690],
 ])('%s (seed %i)', async (_, seed) => {
   expect((await simulateRuns(seed)).failure).toBeUndefined()
 })

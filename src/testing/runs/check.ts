@@ -12,6 +12,7 @@ const LATE_MS: Millis = 6000
 /** How long a cancellation waits for a step that hangs. */
 const GRACE_MS: Millis = 20_000
 const MOST_RETRIES = 11
+const PROGRESS: readonly RunEvent['type'][] = ['done', 'retry', 'failed', 'cancel', 'resume']
 const AWAITED: Readonly<Record<string, readonly string[]>> = { signal: ['a'], race: ['a', 'b'], pair: ['x', 'y'] }
 
 export interface StoredRun {
@@ -26,6 +27,8 @@ export interface Audit {
   readonly effects: ReadonlyMap<string, number>
   /** The ids of the starts that are dead letters. */
   readonly dead: ReadonlySet<string>
+  /** The ids of the starts that wait in a queue, because no program executes their workflow. */
+  readonly untaken: ReadonlySet<string>
 }
 
 type Case = StoredRun & Audit & { readonly notes: RunNotes; readonly ledger: Ledger }
@@ -63,12 +66,13 @@ function* messages({ notes, status, events, ledger }: Case): Iterable<string> {
 }
 
 /** Rule 1, for detached starts. */
-function* starts({ notes, runs, dead }: Case): Iterable<string> {
+function* starts({ notes, runs, dead, untaken }: Case): Iterable<string> {
   for (const [part, id] of notes.outcomes)
     if (
       part.kind === 'detach' &&
       id !== 'CANCELLED' &&
       id !== 'TIMEOUT' &&
+      !untaken.has(id) &&
       !(part.sort === 'valid' ? runs : dead).has(id)
     )
       yield `the ${part.sort} start of ${part.name} has vanished`
@@ -202,15 +206,20 @@ function isSameAttempt(one: Attempt, other: Attempt): boolean {
 function awaitsTurn(run: Case, time: WallMillis): boolean {
   const hasTurn = ([id, other]: readonly [string, StoredRun]): boolean =>
     id !== run.status.id &&
-    isSuspect(other, time) &&
+    (isSuspect(other, time) || isForgotten(other, time)) &&
     run.ledger.of(id).attempts.some(({ began, ended = Infinity }) => began <= time && time < ended)
   return isSuspect(run, time) && [...run.runs].some(hasTurn)
 }
 
-/** Whether the last events of a run at this time are recoveries. Signals and updates are no progress. */
+/** Whether a run has lost enough programs since its last progress to be a suspect at this time. */
 function isSuspect({ events }: StoredRun, time: WallMillis): boolean {
-  const last = events
-    .filter(({ type, at }) => at <= time && type !== 'signal' && type !== 'update')
-    .slice(-SUSPECT_LOSSES)
-  return last.length === SUSPECT_LOSSES && last.every(({ type }) => type === 'recovered')
+  const known = events.filter(({ at }) => at <= time)
+  const since = known.slice(known.findLastIndex(({ type }) => PROGRESS.includes(type)) + 1)
+  return since.filter(({ type }) => type === 'recovered').length >= SUSPECT_LOSSES
+}
+
+/** Whether the run has continued as new after this time, and so has lost the events that tell of a suspicion. */
+function isForgotten({ events, status }: StoredRun, time: WallMillis): boolean {
+  const began = events[0]?.at ?? 0
+  return began > time && began > status.startedAt
 }

@@ -72,5 +72,5 @@ async function audit(world: World): Promise<Audit> {
   }
   const effects = new Map((await gather(client.map(EFFECTS).scan())).map(({ key, value }) => [key, value]))
   const dead = await Promise.all(Object.values(workflows).map(({ queue }) => gather(client.queue(queue).deadLetters())))
-  return { runs, effects, dead: new Set(dead.flat().map(({ key }) => key)) }
+  return { runs, effects, dead: new Set(dead.flat().map(({ key }) => key)), untaken: await world.untakenStarts() }
 }

@@ -18,7 +18,7 @@ function judge(since: number, began: number): readonly string[] {
   ledger.changes.push({ at: 0, programs: 1 })
   add('waiting', since, { calledAt: 1000, began: 30_000, ended: 30_001 })
   add('other', 10, { calledAt: began, began, ended: 30_000 })
-  return [...checkRules(ledger, { runs, effects: new Map(), dead: new Set() })]
+  return [...checkRules(ledger, { runs, effects: new Map(), dead: new Set(), untaken: new Set() })]
 }
 
 test('a suspect may wait for the turn of another suspect', () => {
