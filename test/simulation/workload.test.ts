@@ -166,3 +166,8 @@ test('a write under a lease fails with LEASE_LOST, also if the lease was lost in
   const { failure } = await simulateWorkload({ workload: 'share', seed: 851 })
   expect(resultOf('share', 851, failure)).toBe('all promises kept')
 })
+
+test('a group elects a leader, although a follower has missed that its former leader became a learner', async () => {
+  const { failure } = await simulateWorkload({ workload: 'lifetime', seed: 294 })
+  expect(resultOf('lifetime', 294, failure)).toBe('all promises kept')
+})

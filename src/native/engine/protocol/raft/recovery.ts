@@ -27,6 +27,9 @@ import { ORIGIN, type Term } from '../core.ts'
 import type { Append, Heartbeat, RaftMessage } from './message.ts'
 import { Recovery, type Replica } from './replica.ts'
 
+/** Asks a node for its term. Nobody grants this pre-vote, and every version answers it, also without a replica. */
+export const TERM_QUESTION: RaftMessage = { type: 'pre-vote', term: 1, last: ORIGIN }
+
 /** Begins the recovery. The replica becomes a follower, whatever its role was. */
 export function startRecovery(replica: Replica): void {
   replica.recovery = new Recovery(replica.now, 'outdated')
@@ -69,16 +72,13 @@ export function announceResignation(replica: Replica): void {
   for (const member of replica.otherMembers) replica.outbox.send(member, question)
 }
 
-/**
- * Asks the nodes that have not answered for their terms, by a pre-vote: it changes nothing, and every version answers
- * it.
- */
+/** Asks the nodes that have not answered for their terms. */
 function askForTerms(replica: Replica, recovery: Recovery): void {
   if (recovery.hasTerm) return
   recovery.askAt = replica.now + replica.timing.electionTimeoutMs
   for (const node of replica.otherNodes) {
     if (recovery.terms.has(node)) continue
-    replica.outbox.send(node, { type: 'pre-vote', term: 1, last: ORIGIN })
+    replica.outbox.send(node, TERM_QUESTION)
   }
   // The last node that had not answered may have left the cluster.
   if (recovery.terms.size > 0) enterTerm(replica, recovery)

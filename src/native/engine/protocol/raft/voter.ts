@@ -4,6 +4,7 @@ import { hashText } from '../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import { preVoteOf } from './candidate.ts'
 import type { PreVote, Vote } from './message.ts'
+import { TERM_QUESTION } from './recovery.ts'
 import type { Replica } from './replica.ts'
 
 /** Answers how this replica would vote; its term and vote do not change. */
@@ -24,6 +25,7 @@ export function onPreVote(replica: Replica, from: NodeId, message: PreVote): voi
   }
   const term = granted ? message.term : replica.term
   replica.outbox.send(from, { type: 'pre-vote-reply', term, granted })
+  if (!isFree && message.term > replica.term + 1) questionLeader(replica)
   // The rival may have refused this replica before it noticed the loss of the leader. Now it would agree.
   if (!yields && replica.preVotes.get(from) !== true) replica.outbox.send(from, preVoteOf(replica))
   // The sender may not know this leader, and gets a heartbeat. If its term is later, its reply deposes this leader.
@@ -32,6 +34,14 @@ export function onPreVote(replica: Replica, from: NodeId, message: PreVote): voi
   peer.heartbeatDue = peer.connected = true
   // It counts as stale until an append tells it what is committed, and an idle group sends none.
   peer.emptyAppendDue ||= peer.state === 'replicate'
+}
+
+/**
+ * Asks the leader for its term, because another replica is in a later one. The leader may have been deposed, and have
+ * lost its vote. Then it never campaigns, so only its answer ends the trust of this follower.
+ */
+function questionLeader({ leader, self, outbox }: Replica): void {
+  if (leader !== undefined && leader !== self) outbox.send(leader, TERM_QUESTION)
 }
 
 /** Whether this replica should campaign before another with an equal log. Both compute the same order. */
