@@ -171,3 +171,8 @@ test('a group elects a leader, although a follower has missed that its former le
   const { failure } = await simulateWorkload({ workload: 'lifetime', seed: 294 })
   expect(resultOf('lifetime', 294, failure)).toBe('all promises kept')
 })
+
+test('a redrive breaks no promise if an earlier one takes its dead letters after a disk has hung', async () => {
+  const { failure } = await simulateWorkload({ workload: 'lifetime', seed: 338 })
+  expect(resultOf('lifetime', 338, failure)).toBe('all promises kept')
+})

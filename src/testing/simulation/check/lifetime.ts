@@ -46,7 +46,7 @@ export function checkLifetimes(history: readonly LifeEvent[], promises: LifeProm
     ...(isBounded(kind)
       ? crowded.map((event) => `${JSON.stringify(event)}: no shard has room for more than ${limit}`)
       : []),
-    ...redrives.flatMap((redrive) => checkCount(redrive)),
+    ...redrives.flatMap((redrive) => checkCount(redrive, redrives)),
     ...all.flatMap((life) => checkRevival(life, redrives)),
     ...(clocksLie ? [] : all.flatMap((life) => checkExpiry(life, promises, redrives))),
   ]
@@ -110,10 +110,24 @@ function checkRefusal({ send }: Life, lives: readonly Life[], limit: number): st
 }
 
 /** Checks that a redrive returns as many dead letters as its limit allows. */
-function checkCount({ reason, ids, limit, seen, count }: LifeRedrive): string[] {
+function checkCount(redrive: LifeRedrive, redrives: readonly LifeRedrive[]): string[] {
+  const { reason, ids, limit, count } = redrive
+  const seen = redrive.seen - takenLate(redrive, redrives)
   const what = ids === undefined ? `dead letters (${reason ?? 'all'})` : 'named dead letters'
   if (count === undefined || (count <= limit && count >= Math.min(limit, seen))) return []
   return [`${count} ${what} were redriven, with a limit of ${limit} and at least ${seen} present`]
+}
+
+/**
+ * Returns how many of the dead letters that a redrive has seen may be gone before it takes effect. An earlier redrive
+ * with an unknown outcome may take them at any time, for example after a disk has hung.
+ */
+function takenLate({ ids, reason, seen, invokedAt }: LifeRedrive, redrives: readonly LifeRedrive[]): number {
+  const open = redrives.filter((other) => other.invokedAt < invokedAt && other.returnedAt === Number.POSITIVE_INFINITY)
+  if (ids !== undefined) return ids.filter((id) => open.some((other) => other.ids?.includes(id))).length
+  const rivals = open.filter((other) => other.ids === undefined && other.reason === reason)
+  const most = rivals.reduce((sum, { limit }) => sum + limit, 0)
+  return Math.min(seen, most)
 }
 
 /** Checks that a dead letter is delivered again only after a redrive. */

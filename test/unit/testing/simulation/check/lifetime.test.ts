@@ -431,6 +431,35 @@ describe('a redrive of dead letters', () => {
   )
 })
 
+describe('an earlier redrive with an unknown outcome', () => {
+  const unknown = { returnedAt: Number.POSITIVE_INFINITY, count: undefined }
+  const named = { ids: ['0.1', '0.2'] }
+  const expired = { reason: 'expired' } as const
+  type Row = readonly [string, LifeRedrive, Partial<LifeRedrive>]
+  const after = (other: LifeRedrive, more: Partial<LifeRedrive>): string =>
+    judge('replace', [other, redrive(200, { seen: 2, count: 0, ...more })])
+
+  test.each<Row>([
+    ['all that it names', redrive(100, { ...unknown, ...named }), named],
+    ['the one that it names', redrive(100, { ...unknown, ids: ['0.1'] }), { ...named, count: 1 }],
+    ['its limit of the same reason', redrive(100, { ...unknown, ...expired, limit: 1 }), { ...expired, count: 1 }],
+  ])('a redrive may miss dead letters that the earlier one takes late: %s', (_, other, more) =>
+    expect(after(other, more)).toBe(''),
+  )
+
+  test.each<Row>([
+    ['has returned', redrive(100, named), named],
+    ['has failed', redrive(100, { ...named, count: undefined }), named],
+    ['begins later', redrive(300, { ...unknown, ...named }), named],
+    ['names other letters', redrive(100, { ...unknown, ids: ['0.3', '0.4'] }), named],
+    ['names only one of two missing letters', redrive(100, { ...unknown, ids: ['0.1'] }), named],
+    ['has another reason', redrive(100, { ...unknown, reason: 'rejected' }), expired],
+    ['has a limit below the missing letters', redrive(100, { ...unknown, ...expired, limit: 1 }), expired],
+  ])('checkLifetimes reports missing dead letters if the other redrive %s', (_, other, more) =>
+    expect(after(other, more)).toMatch(/^0 .* were redriven/),
+  )
+})
+
 test('the replacement of a dead letter is due early only after a redrive of that letter', () => {
   const after = (...redrives: LifeRedrive[]): string =>
     judge('replace', [
