@@ -96,8 +96,8 @@ export const WORKFLOWS = [
   {
     name: 'runs: give signals to a `Promise.all` that has lost a race',
     file: 'api/workflow/replay/losers.js',
-    find: 'this.#lose(other, combinator);',
-    replace: '',
+    find: 'hasLost && lostAt < all.number',
+    replace: 'false',
     seeds: 300,
     options: RANDOM,
   },
