@@ -176,3 +176,8 @@ test('a redrive breaks no promise if an earlier one takes its dead letters after
   const { failure } = await simulateWorkload({ workload: 'lifetime', seed: 338 })
   expect(resultOf('lifetime', 338, failure)).toBe('all promises kept')
 })
+
+test('a signal that is stored after a power cut is too late for a wait that has ended meanwhile', async () => {
+  const { failure } = await simulateWorkload({ workload: 'workflows', seed: 211 })
+  expect(resultOf('workflows', 211, failure)).toBe('all promises kept')
+})

@@ -113,8 +113,12 @@ function* checkSignals({ error, events }: FoundRun, calls: readonly RunCall[]): 
     if (stored > sent.length || stored < sent.filter(({ outcome }) => outcome === 'ok').length)
       yield `has signal '${signal}' ${stored} times after the calls [${sent.map(({ outcome }) => outcome).join(', ')}]`
   }
-  const first = events.find(({ name }) => name === 'confirmed')
-  if (error?.code === 'TIMEOUT' && first?.type === 'signal') yield 'has timed out although its signal had come'
+  const [first, ...later] = events.filter(({ name }) => name === 'confirmed')
+  if (error?.code !== 'TIMEOUT' || first?.type !== 'signal') return
+  // A run without an owner can store a late signal before it notices the end of its wait.
+  const { began = Infinity } = later.find(({ type }) => type === 'failed') ?? {}
+  const { timeoutMs = Infinity } = (events[0]?.value ?? {}) as { readonly timeoutMs?: Millis }
+  if (first.at < began + timeoutMs) yield 'has timed out although its signal had come'
 }
 
 /** A tally books each signal once and in order, through all its histories. */
