@@ -1,7 +1,7 @@
 /** Buttons for actions. A dialog names the cluster, the thing and the number before anything runs. */
 
 import type { VNode } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ClusterAnswer } from '../../src/tool/server/schema/answer/cluster.ts'
 import type { ChangedSome, SelectionAnswer } from '../../src/tool/server/schema/answer/queues.ts'
 import type { Query } from '../address.ts'
@@ -107,7 +107,7 @@ function Question({ action, close }: QuestionProps): VNode {
   const total = selected?.next === undefined ? selected?.total : undefined
   const isSelecting = action.selection !== undefined && !isNamed(selected)
   const { answer: cluster } = useLive<ClusterAnswer>('cluster')
-  useEffect(() => dialog.current?.showModal(), [])
+  useLayoutEffect(() => dialog.current?.showModal(), [])
   const finish = (text: string): void => {
     setResult(text)
     announce(text)

@@ -121,6 +121,17 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
     expect(await page.getByRole('radio', { name: 'Delayed 1' }).isChecked()).toBe(true)
   })
 
+  test('a dialog opens before a second press can reach the page', async () => {
+    await show(DEAD, 1280)
+    const isOpen = await page.getByRole('button', { name: 'Pause', exact: true }).evaluate(async (button) => {
+      button.click()
+      // The page renders in a microtask.
+      await Promise.resolve()
+      return button.ownerDocument.querySelector('dialog')?.open
+    })
+    expect(isOpen).toBe(true)
+  })
+
   test('a queue without open messages opens on its history, if it has one', async () => {
     for (const history of [true, false]) {
       const queue = troupe.queue(defineQueue(`done-${history}`, { history }))
