@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ProcessCluster } from './cluster.ts'
-import { endAll, main, OsProcess } from './os-process.ts'
+import { endAll, main, OsProcess, until } from './os-process.ts'
 
 let cluster: ProcessCluster
 beforeAll(async () => {
@@ -47,6 +47,8 @@ test('a command that waits for a backup names that, and not the cluster', async 
 
 test('without a majority, commands name the nodes that must start', async () => {
   for (const name of ['n2', 'n3']) await cluster.process(name).end()
+  // A leader that has not noticed its loss yet would refuse `leave` at once.
+  await until(async () => (await cluster.statusOf('n1'))?.groups.every(({ leader }) => leader !== 'n1') === true)
   const lines = ['map set users ann 1 --timeout 10m', 'leave n3', `backup ${cluster.directory}/copy --timeout 10m`]
   for (const command of lines.map(start))
     await expect
