@@ -157,27 +157,17 @@ test('if a replica wins each pre-vote but no election, because a disk hangs, a r
   expect(resultOf('lock', 2109, failure)).toBe('all promises kept')
 })
 
-test('a key of an eventually consistent map is restored once, although the answer of the node that added it is lost', async () => {
-  const { failure } = await simulateWorkload({ workload: 'backup', seed: 677 })
-  expect(resultOf('backup', 677, failure)).toBe('all promises kept')
-})
-
-test('a write under a lease fails with LEASE_LOST, also if the lease was lost in another shard', async () => {
-  const { failure } = await simulateWorkload({ workload: 'share', seed: 851 })
-  expect(resultOf('share', 851, failure)).toBe('all promises kept')
-})
-
-test('a group elects a leader, although a follower has missed that its former leader became a learner', async () => {
-  const { failure } = await simulateWorkload({ workload: 'lifetime', seed: 294 })
-  expect(resultOf('lifetime', 294, failure)).toBe('all promises kept')
-})
-
-test('a redrive breaks no promise if an earlier one takes its dead letters after a disk has hung', async () => {
-  const { failure } = await simulateWorkload({ workload: 'lifetime', seed: 338 })
-  expect(resultOf('lifetime', 338, failure)).toBe('all promises kept')
-})
-
-test('a signal that is stored after a power cut is too late for a wait that has ended meanwhile', async () => {
-  const { failure } = await simulateWorkload({ workload: 'workflows', seed: 211 })
-  expect(resultOf('workflows', 211, failure)).toBe('all promises kept')
+test.each<[string, WorkloadName, number]>([
+  [
+    'a key of an eventually consistent map is restored once, although the answer of the node that added it is lost',
+    'backup',
+    677,
+  ],
+  ['a write under a lease fails with LEASE_LOST, also if the lease was lost in another shard', 'share', 851],
+  ['a group elects a leader, although a follower has missed that its former leader became a learner', 'lifetime', 294],
+  ['a redrive breaks no promise if an earlier one takes its dead letters after a disk has hung', 'lifetime', 338],
+  ['a signal that is stored after a power cut is too late for a wait that has ended meanwhile', 'workflows', 211],
+])('%s', async (_, workload, seed) => {
+  const { failure } = await simulateWorkload({ workload, seed })
+  expect(resultOf(workload, seed, failure)).toBe('all promises kept')
 })
