@@ -72,8 +72,7 @@ function* starts({ notes, runs, dead, untaken }: Case): Iterable<string> {
       part.kind === 'detach' &&
       id !== 'CANCELLED' &&
       id !== 'TIMEOUT' &&
-      !untaken.has(id) &&
-      !(part.sort === 'valid' ? runs : dead).has(id)
+      !(part.sort === 'valid' ? runs.has(id) || untaken.has(id) : dead.has(id))
     )
       yield `the ${part.sort} start of ${part.name} has vanished`
 }

@@ -1,5 +1,6 @@
 /** The workload `runs`: random workflows under the faults of their programs. It needs no cluster, so a seed is cheap. */
 
+import { type Mail, mailOf } from '../../api/workflow/history/mail.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import { gather } from '../../call/gather.ts'
@@ -72,5 +73,7 @@ async function audit(world: World): Promise<Audit> {
   }
   const effects = new Map((await gather(client.map(EFFECTS).scan())).map(({ key, value }) => [key, value]))
   const dead = await Promise.all(Object.values(workflows).map(({ queue }) => gather(client.queue(queue).deadLetters())))
-  return { runs, effects, dead: new Set(dead.flat().map(({ key }) => key)), untaken: await world.untakenStarts() }
+  const mail = await gather(client.queue(mailOf('unlisted')).peek())
+  const untaken = new Set(mail.filter(({ value }) => (value as Mail).type === 'start').map(({ key }) => key))
+  return { runs, effects, dead: new Set(dead.flat().map(({ key }) => key)), untaken }
 }

@@ -4,12 +4,10 @@ import { NO_CONTEXTS } from '../../api/entity/run/context.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import type { RunHandle } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
-import { type Mail, mailOf } from '../../api/workflow/history/mail.ts'
 import { planCron } from '../../base/calendar/cron.ts'
 import { TroupeError } from '../../base/error.ts'
 import { pick, type SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
-import { gather } from '../../call/gather.ts'
 import { pause } from '../../call/pause.ts'
 import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
 import { type MemoryDriver, memoryDriver } from '../memory/memory.ts'
@@ -77,13 +75,6 @@ export class World implements CodePorts {
 
   handleOf({ workflow, id }: Address): RunHandle<unknown, Record<string, string>> {
     return this.client.workflow(this.workflows[workflow as WorkflowName]).run(id)
-  }
-
-  /** Returns the ids of the starts that wait in the queue of the workflow that no program executes. */
-  async untakenStarts(): Promise<ReadonlySet<string>> {
-    const queue = this.client.queue(mailOf('unlisted'))
-    const waiting = await gather(queue.peek())
-    return new Set(waiting.filter(({ value }) => (value as Mail).type === 'start').map(({ key }) => key))
   }
 
   touch(key: string): Promise<unknown> {

@@ -119,15 +119,12 @@ function checkCount(redrive: LifeRedrive, redrives: readonly LifeRedrive[]): str
 }
 
 /**
- * Returns how many of the dead letters that a redrive has seen may be gone before it takes effect. An earlier redrive
+ * Returns how many of the dead letters that a redrive names may be gone before it takes effect. An earlier redrive
  * with an unknown outcome may take them at any time, for example after a disk has hung.
  */
-function takenLate({ ids, reason, seen, invokedAt }: LifeRedrive, redrives: readonly LifeRedrive[]): number {
+function takenLate({ ids = [], invokedAt }: LifeRedrive, redrives: readonly LifeRedrive[]): number {
   const open = redrives.filter((other) => other.invokedAt < invokedAt && other.returnedAt === Number.POSITIVE_INFINITY)
-  if (ids !== undefined) return ids.filter((id) => open.some((other) => other.ids?.includes(id))).length
-  const rivals = open.filter((other) => other.ids === undefined && other.reason === reason)
-  const most = rivals.reduce((sum, { limit }) => sum + limit, 0)
-  return Math.min(seen, most)
+  return ids.filter((id) => open.some((other) => other.ids?.includes(id))).length
 }
 
 /** Checks that a dead letter is delivered again only after a redrive. */

@@ -442,7 +442,6 @@ describe('an earlier redrive with an unknown outcome', () => {
   test.each<Row>([
     ['all that it names', redrive(100, { ...unknown, ...named }), named],
     ['the one that it names', redrive(100, { ...unknown, ids: ['0.1'] }), { ...named, count: 1 }],
-    ['its limit of the same reason', redrive(100, { ...unknown, ...expired, limit: 1 }), { ...expired, count: 1 }],
   ])('a redrive may miss dead letters that the earlier one takes late: %s', (_, other, more) =>
     expect(after(other, more)).toBe(''),
   )
