@@ -29,6 +29,7 @@ const COMMON = {
   ],
   // Files share the modules that they load, because loading them anew for each file takes minutes.
   isolate: false,
+  setupFiles: ['test/property-seed.ts'],
   // These limits only end tests that hang. They are long, so that no test fails because the machine is busy.
   testTimeout: 900_000,
   hookTimeout: 300_000,

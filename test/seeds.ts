@@ -19,7 +19,7 @@ export function testSeeds(name: string, count: number, run: (seeds: readonly num
     })
 }
 
-/** Tests a property of fast-check, which draws its own seeds, `count` times. */
+/** Tests a property of fast-check `count` times. property-seed.ts chooses its seed. */
 export function testRuns(name: string, count: number, run: (numRuns: number) => unknown): void {
   testSeeds(name, count, (seeds) => run(seeds.length))
 }

@@ -19,7 +19,11 @@ export function kafkaTopic(name: string): string {
   if (escaped.length > NAME_LIMIT)
     throw badArgument('the name of a topic in Kafka', `at most ${NAME_LIMIT} characters`, escaped)
   if (ownTopic(escaped) !== name)
-    throw badArgument('the name of a topic in Kafka', "free of '_x', two digits and '_'", name)
+    throw badArgument(
+      'the name of a topic in Kafka',
+      "free of '_x' and two hex digits before '_', ':', '/' or '@'",
+      name,
+    )
   return escaped
 }
 

@@ -14,7 +14,9 @@ function objectsIn(value: unknown, met = new Set<object>()): Set<object> {
 }
 
 test('each copy equals the decoded value, and shares no object with another copy', () => {
-  const values = fc.anything({ withDate: true, withMap: true, withSet: true, withSparseArray: true, maxDepth: 3 })
+  // The codec refuses this name, so no cache gets it.
+  const key = fc.string().filter((name) => name !== '__proto__')
+  const values = fc.anything({ key, withDate: true, withMap: true, withSet: true, withSparseArray: true, maxDepth: 3 })
   const check = (value: unknown): void => {
     const encoded = codec.encode({ value })
     const kept = new KeptValue(encoded, codec)

@@ -18,6 +18,8 @@ describe('input from clients', () => {
     tags: 'long',
   }, () => {
     const valid = [setting('a', 1, from(9, 1)), deleting('a', from(9, 2)), resolving(9, 1)]
+    // This session differs from 9 in two bytes, so no damaged command belongs to it.
+    const untouched = setting('untouched', 1, from(0x7777, 1))
     const hostile = fc.oneof(
       fc.uint8Array({ maxLength: 60 }),
       fc.tuple(fc.constantFrom(...valid), fc.nat(), fc.integer({ min: 0, max: 255 })).map(([command, at, value]) => {
@@ -29,7 +31,7 @@ describe('input from clients', () => {
     fc.assert(
       fc.property(fc.array(hostile, { maxLength: 5 }), (commands) => {
         const shard = new Shard()
-        const replies = apply(shard, 10, ...commands, setting('untouched', 1, from(77, 1)))
+        const replies = apply(shard, 10, ...commands, untouched)
         expect(replies).toHaveLength(commands.length + 1)
         expect(replies.at(-1)?.status).toBe('ok')
         const copy = new Shard()
