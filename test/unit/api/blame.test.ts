@@ -243,6 +243,23 @@ test('runs finish beside a step that crashes its program, and only that run gets
   expect(seen.crashes).toBe(20)
 })
 
+test('a run waits 30 s for each suspect that hangs, and a minute at most', async () => {
+  const began: number[] = []
+  const define = (life?: Life) =>
+    defineWorkflow('w', (run) =>
+      run.step('a', async () => {
+        await life?.sleep(100)
+        if (seen.crashes < 2) return life?.crash()
+        began.push(time.now())
+        return never()
+      }),
+    )
+  const { client, pass, until, seen, time } = supervise((life) => ({ workflows: [define(life)] }))
+  await until(Promise.all(Array.from({ length: 5 }, () => client.workflow(define()).start(undefined))))
+  await pass(3 * MINUTE)
+  expect(began.map((at) => Math.round((at - Math.min(...began)) / 1000))).toEqual([0, 30, 60, 60, 60])
+})
+
 test('a long step outlives any number of orderly stops, begins at once after each, and keeps its checkpoint', async () => {
   const checkpoints: unknown[] = []
   const long = defineWorkflow('w', (run, id: number) =>
