@@ -12,6 +12,7 @@ export default {
         'src/{platform,tool,adapter/postgres}/*-thread.ts!',
         'src/tool/cli/main.ts!',
         'test/**/*.test.ts',
+        'test/property-seed.ts',
         'bench/**/*.{ts,mjs}',
         'examples/**/*.{ts,mjs}',
         'scripts/*.mjs',
