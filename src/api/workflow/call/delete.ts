@@ -19,10 +19,11 @@ export async function deleteRun(store: RunStore, id: string, options: CallOption
   if (!hasEnded(head)) return false
   const records = await store.readRecords(id, head, options, true)
   const isAwaited = head.version === 0 && head.keep === UNSTARTED_KEEP_MS
-  const isMailed = recordsOf(records, 'start').some((start) => start.isMailed === true)
-  const markMs = isAwaited ? head.keep : isMailed ? STARTED_KEEP_MS : 0
+  const firstNonce = recordsOf(records, 'start')[0]?.firstNonce ?? 0
+  const ttl = isAwaited ? head.keep : firstNonce === 0 ? 0 : STARTED_KEEP_MS
+  const marker = { nonce: firstNonce || head.nonce, ttl }
   return inSteps(async (step) => {
-    await step(store.deleteHead(id, { head, revision }, markMs, options)).catch(async (error: unknown) => {
+    await step(store.deleteHead(id, { head, revision }, marker, options)).catch(async (error: unknown) => {
       const isGone = isKeyConflict(error) && (await store.readHead(id, options)).head?.nonce !== head.nonce
       throw isGone ? notFound(store.nameOf(id)) : error
     })

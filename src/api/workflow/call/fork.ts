@@ -8,7 +8,6 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import { newHead } from '../history/changes.ts'
 import { unnamedRulesOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
-import type { Head } from '../history/head.ts'
 import { isCounted, RUN_TICKET } from '../history/history.ts'
 import { type LabelChange, relabelled } from '../history/labels.ts'
 import {
@@ -23,13 +22,9 @@ import {
   recordsOf,
 } from '../history/record.ts'
 import { FORKING_MS } from '../history/store.ts'
-import { nextNonce } from '../history/values.ts'
 import { LargeValues } from '../large/values.ts'
 import type { Commander } from './commander.ts'
 import { readRun } from './inspect.ts'
-
-/** How often a fork may continue as new before a repeat of its first commit no longer recognises it. */
-const MOST_RENEWALS = 10_000
 
 export interface Fork {
   readonly origin: string
@@ -53,14 +48,16 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
     { type: 'rules', version: recordsOf(records, 'rules')[0]?.version ?? unnamedRulesOf(records) },
     { type: 'fork', origin: store.values.encode(wanted.origin, 'the origin') },
   ] as const
-  const all = [...copied, ...marks.map((mark) => recordOf(mark, fresh.startedAt))]
+  const own = copied.map((record) => (record.type === 'start' ? { ...record, firstNonce: fresh.nonce } : record))
+  const all = [...own, ...marks.map((mark) => recordOf(mark, fresh.startedAt))]
   const large = recordsOf(copied, 'done').flatMap((record) => record.large ?? [])
   const from = { run: wanted.origin, nonce: origin.nonce }
   await new LargeValues(store).copy(large, from, { run: id, nonce: fresh.nonce }, options)
   const pages = await store.writePages(id, fresh.nonce, all, options)
   const { version, seed, inputHash, givenHash, keep } = origin
   const plan = (draft: Draft): void => {
-    if (draft.head !== undefined && isSameRun(fresh, draft.head)) return
+    // While the answer was missing, the fork may have continued as new, or someone may have deleted it.
+    if (draft.history.firstNonce === fresh.nonce || draft.deleted === fresh.nonce) return
     if (draft.head !== undefined) throw taken()
     if (draft.now - fresh.startedAt > FORKING_MS / 2)
       throw new TroupeError('TIMEOUT', `the fork of ${store.nameOf(wanted.origin)} has taken too long: try again`)
@@ -81,14 +78,6 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
     if (isTroupeError(error, 'CONFLICT')) await store.expirePages({ nonce: fresh.nonce, pages }, 1)
     throw error
   })
-}
-
-/** Whether a stored run has begun with this head. It may have continued as new while the answer was missing. */
-function isSameRun(first: Head, stored: Head): boolean {
-  if (stored.startedAt !== first.startedAt) return false
-  let { nonce } = first
-  for (let count = 0; count < MOST_RENEWALS && nonce !== stored.nonce; count++) nonce = nextNonce(nonce)
-  return nonce === stored.nonce
 }
 
 /** Returns the first step before `end` that the run has undone after it. Of the steps with one name, the latest are undone first. */

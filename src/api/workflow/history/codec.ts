@@ -31,7 +31,7 @@ type Slots<Field> = { readonly [Slot in 'subject' | 'number' | 'time' | 'bytes']
 
 /** The field of a record that each slot of its row has. A `sentAt` takes the slot `time`, negated. */
 const SLOTS: { readonly [Type in RecordType]: Slots<keyof NewRecord<Type>> } = {
-  start: { number: 'isMailed', bytes: 'value' },
+  start: { number: 'firstNonce', bytes: 'value' },
   rules: { number: 'version' },
   done: { subject: 'call', number: 'attempt', time: 'began', bytes: 'value' },
   retry: { subject: 'call', number: 'attempt', time: 'began', bytes: 'error' },
@@ -93,7 +93,6 @@ export function readRecords(bytes: Uint8Array): HistoryRecord[] {
     if (row.time < 0 && type !== 'wait') [record.sentAt, row.time] = [-row.time, 0]
     for (const [slot, field] of Object.entries(SLOTS[type] ?? {})) record[field] = row[slot as keyof Row]
     if (type === 'retry') record.nextAt = row.nextAt
-    else if (type === 'start') record.isMailed = row.number !== 0
     else if (type === 'answer') record.isError = row.time !== 0
     else if (type === 'wrote') record.written = Number(new TextDecoder().decode(row.bytes)) || row.time
     else if (type === 'done' && row.subject.startsWith(LARGE)) {

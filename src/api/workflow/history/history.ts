@@ -45,6 +45,11 @@ export class RunHistory {
     return this.find({ type: 'rules' })?.version ?? unnamedRulesOf(this.records)
   }
 
+  /** The nonce of the message or fork that has started the run, or 0. */
+  get firstNonce(): number {
+    return this.find({ type: 'start' })?.firstNonce ?? 0
+  }
+
   has(key: RecordKey): boolean {
     if (this.#byIdentity.has(identityOf(key))) return true
     const { type, call = '', id, attempt = 0 } = key

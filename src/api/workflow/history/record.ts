@@ -25,8 +25,8 @@ export interface LargeValue {
 
 /** The fields of each type of record. Values and errors are encoded. */
 interface Fields {
-  /** `isMailed` says that a message has started the run, and may come again. */
-  start: { value: Uint8Array; isMailed?: boolean }
+  /** `firstNonce` is the nonce of the message or fork that has started the run, and may come again. Otherwise it is 0. */
+  start: { value: Uint8Array; firstNonce?: number }
   rules: { version: number }
   /** With `large`, the value is empty. */
   done: Outcome & { value: Uint8Array; large?: LargeValue | undefined }

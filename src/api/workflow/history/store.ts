@@ -59,6 +59,8 @@ export interface StoredHead {
 }
 
 type Ended = { readonly head: Head; readonly revision: Revision }
+/** For `ttl`, a repeat of the start with this nonce starts no second run. A `ttl` of 0 leaves no marker. */
+type Marker = { readonly nonce: number; readonly ttl: Millis }
 
 export const NOT_STORED: StoredHead = Object.freeze({ head: undefined, revision: 0n, bytes: NO_BYTES })
 
@@ -182,12 +184,10 @@ export class RunStore {
     await eachPage(history, (key) => this.parts.driver.expiry.touch(PAGES, key, ttl, {}))
   }
 
-  /** @param tombstoneMs how long a repeat of the message that has started the run must start no second one */
-  async deleteHead(id: string, { head, revision }: Ended, tombstoneMs: Millis, options: CallOptions): Promise<void> {
+  async deleteHead(id: string, { head, revision }: Ended, { nonce, ttl }: Marker, options: CallOptions): Promise<void> {
     const place = { map: this.map, key: id, ifRevision: revision, ...RELIEF }
-    const value = encodeHead({ ...newHead(head.startedAt, head.nonce), state: 'killed' }, this.#writer)
-    const last: TransactionEffect =
-      tombstoneMs === 0 ? { type: 'delete', ...place } : { type: 'set', ...place, value, ttl: tombstoneMs }
+    const value = encodeHead({ ...newHead(head.startedAt, nonce), state: 'killed' }, this.#writer)
+    const last: TransactionEffect = ttl === 0 ? { type: 'delete', ...place } : { type: 'set', ...place, value, ttl }
     await this.commit(id, [...unindex(this.workflow, id, head), last], options)
   }
 

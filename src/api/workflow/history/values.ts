@@ -133,11 +133,6 @@ export function derived(...parts: readonly (string | number)[]): number {
   return fingerprintOf(new TextEncoder().encode(parts.join(' ')))
 }
 
-/** Returns the nonce of the history with which a run continues as new. */
-export function nextNonce(nonce: number): number {
-  return derived(nonce, 'next')
-}
-
 /** Copies arrays and plain objects, with sorted properties. Each is copied once, because a value may contain itself. */
 function sorted(value: unknown, seen = new Map<object, number>()): unknown {
   if (typeof value !== 'object' || value === null) return value

@@ -11,7 +11,7 @@ import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
 import { RUN_TICKET, type RunHistory } from '../history/history.ts'
 import { type HistoryRecord, type NewRecord, RULES_VERSION, recordsOf } from '../history/record.ts'
-import { nextNonce, type RunValues, tried } from '../history/values.ts'
+import { derived, type RunValues, tried } from '../history/values.ts'
 import { answerRecord, noAnswer } from '../replay/requests.ts'
 
 const RUN_ASK = { type: 'ask', call: RUN_TICKET } as const
@@ -106,10 +106,10 @@ export function renew(draft: Draft, { input, signals, version }: Renewal, values
   if (head === undefined || !tidy(draft, false, values)) return
   const place = history.tickets.get(RUN_TICKET)
   const carried = [...watchersOf(draft), ...signals, ...repeatable(history, draft.now, values)]
-  const nonce = nextNonce(head.nonce)
+  const nonce = derived(head.nonce, 'next')
   const fresh = { nonce, seed: nonce, pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES, notes: NONE }
   draft.begin({ ...head, ...fresh, version, state: 'running' })
-  draft.add({ type: 'start', value: input })
+  draft.add({ type: 'start', value: input, firstNonce: history.firstNonce })
   draft.add({ type: 'rules', version: version > head.version ? RULES_VERSION : history.rules })
   if (place !== undefined) for (const type of ['ask', 'permit'] as const) draft.add({ ...place, type, at: draft.now })
   for (const record of carried) draft.add(record)
