@@ -128,6 +128,23 @@ test('a `Promise.all` that the code has awaited after its race gives no signal t
   ])
 })
 
+test('a `Promise.all` with a second handler is replaced after it has lost the next race', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    for (;;) {
+      const both = approvals(run)
+      both.catch(() => {})
+      const answers = await Promise.race([both, run.sleep(100)])
+      if (answers !== undefined) return answers
+    }
+  })
+  const run = await stage.run(flow)
+  await stage.tell(run.signal('legal', 1))
+  await stage.world.pass(150)
+  await stage.tell(run.signal('finance', 2))
+  expect(await statesOf(run)).toEqual(['completed'])
+  expect(await stage.result(run)).toEqual([1, 2])
+})
+
 test('a `Promise.all` with one signal is replaced too', async () => {
   const flow = defineWorkflow('w', async (run) => {
     for (let round = 0; ; round++) if (await Promise.race([allOf(run.signal('go')), run.sleep(100)])) return round
