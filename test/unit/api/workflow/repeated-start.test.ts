@@ -4,7 +4,7 @@ import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { Commander } from '../../../../src/api/workflow/call/commander.ts'
 import { UNKNOWABLE_OPERATION } from '../../../../src/contract/convention/known-outcome.ts'
 import { defineWorkflow, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
-import { Stage, statesOf } from './stage.ts'
+import { DAY, HOUR, Stage, statesOf } from './stage.ts'
 
 let stage: Stage
 beforeEach(() => {
@@ -15,11 +15,22 @@ const CASES = [0, 1, 3].flatMap((renewals) => [false, true].map((isDeleted) => (
 const lost = () => new TroupeError('OUTCOME_UNKNOWN', 'lost', { details: { operationId: UNKNOWABLE_OPERATION } })
 
 /** Pays once, and then continues as new this often. */
-function paying(renewals: number) {
-  return defineWorkflow('w', async (run: WorkflowRun, round: number) => {
+function paying(renewals: number, options = {}) {
+  const pay = async (run: WorkflowRun, round: number) => {
     if (round === 0) await run.step('pay', stage.effect(run.id))
     return round < renewals ? run.continueAsNew(round + 1) : round
-  })
+  }
+  return defineWorkflow('w', pay, options)
+}
+
+/** The commit that makes the run `fork` fails with an unknown outcome after `delayed`, which may make it. */
+function loseAnswer(delayed: (commit: () => Promise<unknown>) => Promise<unknown>): void {
+  stage.around = async (commit, effects) => {
+    if (!effects.some((effect) => effect.type === 'set' && effect.key === 'fork')) return commit()
+    stage.around = (later) => later()
+    await delayed(commit)
+    throw lost()
+  }
 }
 
 test.each(CASES)('a repeated message starts no second run: %o', async ({ renewals, isDeleted }) => {
@@ -47,17 +58,38 @@ test.each(CASES)('a repeated commit makes no second fork: %o', async ({ renewals
   await stage.start(troupe, paying(0), 0)
   const next = await stage.replace(troupe, paying(renewals))
   const [origin, run] = [next.workflow('w').run('a'), next.workflow('w').run('fork')]
-  stage.around = async (commit, effects) => {
-    if (!effects.some((effect) => effect.type === 'set' && effect.key === 'fork')) return commit()
-    stage.around = (later) => later()
+  loseAnswer(async (commit) => {
     await commit()
     await stage.world.sleep(2000)
     if (isDeleted) await run.delete()
-    throw lost()
-  }
+  })
   await stage.tell(origin.fork({ id: 'fork', from: 'pay' }))
   await stage.world.pass(60_000)
   expect([await statesOf(run), stage.done]).toEqual([[isDeleted ? undefined : 'completed'], ['a', 'fork']])
+})
+
+test.each([
+  { gone: 'a fork has expired', retention: 1000, isDeleted: false, delay: 4000 },
+  { gone: 'the marker of a deleted fork has expired', retention: DAY, isDeleted: true, delay: 660_000 },
+])('a repeated commit has an unknown outcome after $gone', async ({ retention, isDeleted, delay }) => {
+  const troupe = stage.open(paying(0, { retention }))
+  const [origin, run] = [await stage.start(troupe, paying(0), 0), troupe.workflow('w').run('fork')]
+  loseAnswer(async (commit) => {
+    await commit()
+    await stage.world.sleep(500)
+    if (isDeleted) await run.delete()
+    await stage.world.sleep(delay)
+  })
+  const forking = origin.fork({ id: 'fork', from: 'pay', timeout: HOUR })
+  await expect(stage.tell(forking)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  expect([await statesOf(run), stage.done]).toEqual([[undefined], ['a', 'fork']])
+})
+
+test('a repeated commit makes the fork if the first one was lost', async () => {
+  const origin = await stage.run(paying(0), 0)
+  loseAnswer(() => stage.world.sleep(2000))
+  const run = await stage.tell(origin.fork({ id: 'fork', from: 'pay' }))
+  expect([await statesOf(run), stage.done]).toEqual([['completed'], ['a', 'fork']])
 })
 
 test('the id of a deleted fork takes a new fork', async () => {
