@@ -366,6 +366,11 @@ const VIRTUAL_TIME = {
     title: 'made and deleted',
     size: { counts: 'registers', default: 1_000_000 },
   },
+  properties: {
+    checks: 'the unit tests pass if their properties get other random values',
+    files: ['test/unit'],
+    options: ['seed', 'case'],
+  },
   storage: {
     checks: 'tables and their snapshots agree with a model',
     files: [
