@@ -366,11 +366,6 @@ const VIRTUAL_TIME = {
     title: 'made and deleted',
     size: { counts: 'registers', default: 1_000_000 },
   },
-  properties: {
-    checks: 'the unit tests pass if their properties get other random values',
-    files: ['test/unit'],
-    options: ['seed', 'case'],
-  },
   storage: {
     checks: 'tables and their snapshots agree with a model',
     files: [
@@ -474,6 +469,7 @@ const SCRIPTS = {
   differ: { checks: 'the memory driver and the engine answer random calls alike', script: 'scripts/differ.mjs' },
   canary: { checks: 'the simulation finds each planted bug', script: 'scripts/canary.mjs' },
   mutate: { checks: 'the tests notice changes in the named source files', script: 'scripts/mutate.mjs' },
+  properties: { checks: 'the property tests pass with other random values', script: 'scripts/properties.mjs' },
   examples: { checks: 'each example runs to its end', script: 'scripts/examples/run.mjs' },
   screenshots: { checks: 'photographs every page of the console', script: 'scripts/picture/pages.mjs' },
   picture: { checks: "makes the README's picture of the console again", script: 'scripts/picture/main.mjs' },
