@@ -41,6 +41,7 @@ export interface Asked {
   readonly order?: Order | undefined
   readonly trace?: TraceScope | undefined
   readonly since?: WallMillis | undefined
+  readonly placed?: (() => void) | undefined
   readonly context: unknown
   /** Whether the call changes nothing, so that it can be repeated. */
   readonly isQuery: boolean
@@ -97,6 +98,7 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
   /** Whether an earlier run of the caller may have made this step. */
   readonly #isRepeatedStep: boolean
   readonly #input: Input
+  readonly #placed: Asked['placed']
   readonly #route: Route
   readonly #caller: EntityRun | undefined
   #resolve: ((result: unknown) => void) | undefined
@@ -108,6 +110,7 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
     this.id = asked.id
     this.handler = asked.handler
     this.#input = asked.input
+    this.#placed = asked.placed
     this.due = asked.due
     this.order = asked.order
     this.trace = asked.trace
@@ -236,6 +239,7 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
   /** Whether the call may go to its entity. An old call is not repeated, because the entity may have forgotten it. */
   mayRun(): boolean {
     this.isPlaced = true
+    this.#placed?.()
     if (this.#isRepeatedChange && this.#route.parts.clock.now() - this.madeAt > RETRY_MS)
       this.reject(this.#unknown(undefined))
     if (this.step !== undefined && this.#caller?.isLost === true) this.reject(this.#unknown(callerMoved()))

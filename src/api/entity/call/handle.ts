@@ -18,6 +18,8 @@ export interface Caller {
       readonly due?: DueTimer
       readonly order?: Order
       readonly since?: WallMillis | undefined
+      /** Called before the call goes to a program, which may then carry it out. */
+      readonly placed?: (() => void) | undefined
     },
     options: CallOptions,
     run: EntityRun | undefined,

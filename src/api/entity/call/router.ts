@@ -72,7 +72,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
 
   call(...[asked, options, run]: Parameters<Caller['call']>): Promise<unknown> {
     const { queries } = this.definition
-    const { id, handler, due, order, since } = asked
+    const { id, handler, due, order, since, placed } = asked
     if (options.signal?.aborted === true) return Promise.reject(options.signal.reason)
     if (this.parts.driver.isWithin?.() === true) return Promise.reject(outsideOnly('this call of an entity or a run'))
     let input: Input
@@ -91,7 +91,8 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     const trace = traceOfCall(tracer, span)
     // Capturing a context is slow, and most queries have ended when `send` returns.
     const context = isQuery ? PRESENT : due === undefined ? contexts.capture() : undefined
-    const call = new EntityCall(this, { id, handler, input, due, order, trace, since, context, isQuery }, options, run)
+    const whole = { id, handler, input, due, order, trace, since, placed, context, isQuery }
+    const call = new EntityCall(this, whole, options, run)
     this.#deadlines.add(call, call.timeout, call.madeAt)
     if (call.signal !== undefined && call.aborted !== undefined) LISTENERS.add(call.aborted, call.signal)
     this.send(call)

@@ -44,6 +44,8 @@ export interface Owners {
   call: EntityRouter['call']
 }
 
+type OwnerCall = Pick<Parameters<Owners['call']>[0], 'handler' | 'input' | 'placed'>
+
 export class Commander {
   readonly store: RunStore
   readonly #owners: Owners
@@ -141,6 +143,9 @@ export class Commander {
     refuseWithin(this.#parts.driver, `the ${command.type} of a run`)
     const isForOwner = 'isUnchecked' in command
     let mayHaveApplied = false
+    const placed = (): void => {
+      mayHaveApplied = true
+    }
     signal?.throwIfAborted()
     this.#parts.closed.throwIfAborted()
     for (let round = 0; ; round++) {
@@ -148,12 +153,11 @@ export class Commander {
       const call = { timeout: Math.max(1, Math.min(waitMs, deadline - clock.now())), ...(signal && { signal }) }
       const isDirect = !isForOwner && (round % 2 === 1 || this.programs === 0)
       try {
-        return await (isDirect ? this.#write(id, command, call) : this.tellOwner(id, command, call))
+        return await (isDirect ? this.#write(id, command, call) : this.tellOwner(id, command, call, placed))
       } catch (error) {
         const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
         if (!isGivenUp && !isTransient(error)) throw error
-        const isUnknown = isTroupeError(error) && error.outcome === 'unknown'
-        mayHaveApplied ||= isUnknown || (!isDirect && this.programs > 0)
+        mayHaveApplied ||= isTroupeError(error) && error.outcome === 'unknown'
         if (isGivenUp || clock.now() >= deadline) throw this.#gaveUp(id, command, error, mayHaveApplied)
         if (!isTroupeError(error, 'TIMEOUT')) await pause(this.#parts, retryDelay(this.#parts, round))
       }
@@ -165,20 +169,21 @@ export class Commander {
     const { clock } = this.#parts
     const { signal, deadline } = endOfCall(this.#parts, options)
     let mayHaveApplied = false
+    const placed = (): void => {
+      mayHaveApplied = asked.type === 'update'
+    }
     signal?.throwIfAborted()
     if (this.#posted !== undefined) await this.#posted.awaitSignals(id, options)
     for (let round = 0; ; await pause(this.#parts, retryDelay(this.#parts, round++))) {
       const call = { timeout: Math.max(1, Math.min(LONGEST_MS, deadline - clock.now())), ...(signal && { signal }) }
-      const hadPrograms = this.programs > 0
       try {
-        const answer = await this.#call(id, COMMAND, [NO_COMMAND, asked], call)
+        const answer = await this.#call(id, { handler: COMMAND, input: [NO_COMMAND, asked], placed }, call)
         if (answer !== false) return answer as End
         const message = `a program of version 0.3.0 executes ${this.store.nameOf(id)}, and knows no ${asked.type}: upgrade it`
         throw new TroupeError('UNSUPPORTED', message)
       } catch (error) {
         const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
         if (!isGivenUp && !isTransient(error)) throw error
-        mayHaveApplied ||= asked.type === 'update' && (hadPrograms || this.programs > 0)
         if (isGivenUp || clock.now() >= deadline)
           throw this.#gaveUp(id, { type: asked.type, isUnchecked: true }, error, mayHaveApplied)
       }
@@ -190,9 +195,9 @@ export class Commander {
     return this.#write(id, { type: 'kill', number: 0 }, options, true)
   }
 
-  tellOwner(id: string, command: Command, options: CallOptions): Promise<boolean> {
+  tellOwner(id: string, command: Command, options: CallOptions, placed?: () => void): Promise<boolean> {
     this.#parts.activity?.touch(this.store.workflow, id)
-    return this.#call(id, COMMAND, [command], options) as Promise<boolean>
+    return this.#call(id, { handler: COMMAND, input: [command], placed }, options) as Promise<boolean>
   }
 
   /** Commits a change without the owner. The change must send the message that lets the owner read the run again. */
@@ -204,19 +209,19 @@ export class Commander {
   }
 
   awaitEnd(id: string, options: CallOptions): Promise<End> {
-    return this.#await(id, [AWAIT_END, []], (head) => hasEnded(head) && endOf(head), options)
+    return this.#await(id, { handler: AWAIT_END, input: [] }, (head) => hasEnded(head) && endOf(head), options)
   }
 
   /** Resolves when the stream has the entry with this offset, or the run has ended. */
   async awaitEntry(id: string, offset: number, options: CallOptions): Promise<void> {
     const isThere = (head: Head): boolean => hasEnded(head) || (head.stream?.length ?? 0) > offset
-    await this.#await(id, [COMMAND, [NO_COMMAND, { type: 'entry', offset }]], isThere, options)
+    await this.#await(id, { handler: COMMAND, input: [NO_COMMAND, { type: 'entry', offset }] }, isThere, options)
   }
 
   /** Asks the owner, and now and then reads the run. Both say false if the wait goes on. */
   async #await<Answer>(
     id: string,
-    asked: readonly [handler: string, input: readonly unknown[]],
+    asked: OwnerCall,
     answerOf: (head: Head) => Answer | false,
     { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions,
   ): Promise<Answer> {
@@ -233,7 +238,7 @@ export class Commander {
     const callOf = (): CallOptions => ({ timeout: left(isFaked ? LONGEST_MS : WAIT_MS), ...(signal && { signal }) })
     for (let round = 0, isAsked = this.programs > 0; ; round++, isAsked = !isAsked && (isFaked || this.programs > 0)) {
       try {
-        const answer = await (isAsked ? this.#call(id, ...asked, callOf()) : read())
+        const answer = await (isAsked ? this.#call(id, asked, callOf()) : read())
         if (answer === undefined) throw notFound(this.store.nameOf(id))
         if (answer !== false) return answer as Answer
       } catch (error) {
@@ -257,8 +262,8 @@ export class Commander {
   }
 
   /** The router names an entity in its errors. Those of a run name the run themselves. */
-  #call(id: string, handler: string, input: readonly unknown[], options: CallOptions): Promise<unknown> {
-    return this.#owners.call({ id, handler, input }, options, undefined).catch((error: unknown) => {
+  #call(id: string, { handler, input, placed }: OwnerCall, options: CallOptions): Promise<unknown> {
+    return this.#owners.call({ id, handler, input, placed }, options, undefined).catch((error: unknown) => {
       if (!isTroupeError(error) || error === options.signal?.reason) throw error
       const { code, message, cause, outcome } = error
       const { entity, id: _id, ...details } = error.details

@@ -184,6 +184,8 @@ describe('one run', () => {
   test('without a program that executes the workflow, a start fails and a cancellation says that it waits', async () => {
     await troupe('workflow start order --id a')
     await program.close()
+    // A call that still reaches the closing program has an unknown outcome.
+    await world.pass(100)
     const [exitCode, printed] = await troupe('workflow start order --timeout 1s')
     expect([exitCode, printed]).toEqual([1, having("no running program lists workflow 'order'")])
     expect(printed).not.toContain('troupe dev')
