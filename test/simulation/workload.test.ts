@@ -167,6 +167,8 @@ test.each<[string, WorkloadName, number]>([
   ['a group elects a leader, although a follower has missed that its former leader became a learner', 'lifetime', 294],
   ['a redrive breaks no promise if an earlier one takes its dead letters after a disk has hung', 'lifetime', 338],
   ['a signal that is stored after a power cut is too late for a wait that has ended meanwhile', 'workflows', 211],
+  ['a signal has an unknown outcome if all programs vanish while one of them stores it', 'workflows', 79],
+  ['a child may never begin if its parent is killed while its start waits', 'workflows', 284],
 ])('%s', async (_, workload, seed) => {
   const { failure } = await simulateWorkload({ workload, seed })
   expect(resultOf(workload, seed, failure)).toBe('all promises kept')

@@ -141,8 +141,10 @@ function* checkChildren({ state, events }: FoundRun, runs: readonly FoundRun[]):
     const child = runs.find((run) => run.id === id)
     const ends = events.filter((each) => each.kind === 'child' && each.count === count && each.type !== 'spawn')
     const heard = ends.map(({ type }) => type).join()
-    const isRight = heard === (child?.state === 'completed' ? 'done' : 'failed') || (heard === '' && state === 'killed')
-    if (child === undefined || !isRight) yield `has heard [${heard}] of its child ${id}, which is ${child?.state}`
+    const isHeard = child !== undefined && heard === (child.state === 'completed' ? 'done' : 'failed')
+    // A killed run hears nothing more, and its child may never begin.
+    const isRight = isHeard || (heard === '' && state === 'killed')
+    if (!isRight) yield `has heard [${heard}] of its child ${id}, which is ${child?.state}`
     if (state === 'completed' && child?.state !== state) yield `has completed without its child ${id}`
   }
 }

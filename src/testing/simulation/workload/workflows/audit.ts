@@ -13,6 +13,8 @@ import { BALANCES, JOURNALS, type Order, RECEIPTS, tally } from './definitions.t
 export const ACCOUNTS: readonly string[] = ['ann', 'bob', 'cy']
 export const TALLIES: readonly string[] = ['tally-1', 'tally-2']
 const RETRY_DELAY_MS: Millis = 500
+/** How long the auditor looks for the child of a killed run. If its start has waited for a program, it never begins. */
+const ORPHAN_MS: Millis = 30_000
 
 export interface Log extends WorkflowFacts, Audited {
   /** The orders whose start was tried, by their ids. */
@@ -98,7 +100,18 @@ class Audit {
     const journal = (await untilOk(this.#context, () => this.#troupe.map(JOURNALS).get(id)))?.value ?? []
     this.#log.runs.push({ workflow, id, state, error, events, journal })
     const children = events.filter(({ type }) => type === 'spawn').map(({ value }) => value as RunSummary)
-    await Promise.all(children.map((child) => this.#read(child.workflow, child.id)))
+    const read = async (child: RunSummary): Promise<void> => {
+      if (state !== 'killed' || (await this.#appears(child))) await this.#read(child.workflow, child.id)
+    }
+    await Promise.all(children.map(read))
+  }
+
+  async #appears({ workflow, id }: RunSummary): Promise<boolean> {
+    const { now, sleep } = this.#context
+    const run = this.#troupe.workflow(workflow).run(id)
+    for (const until = now() + ORPHAN_MS; now() < until; await sleep(RETRY_DELAY_MS))
+      if ((await untilOk(this.#context, () => run.status())) !== undefined) return true
+    return false
   }
 
   /** Only reads the run, because a command would wake one that Troupe has forgotten. */
