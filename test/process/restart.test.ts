@@ -94,7 +94,9 @@ test.skipIf(process.platform === 'win32').each([
 ])('an idle node stops with %s if its data is deleted, and says so', async (code, file) => {
   const failed = vi.fn<(error: TroupeError) => void>()
   await load({ dataDir }, failed)
-  rmSync(join(dataDir, file), { recursive: true })
+  // The data leaves in one step, because the node may add a file while a directory is being emptied.
+  renameSync(join(dataDir, file), join(scratch, 'trash'))
+  rmSync(join(scratch, 'trash'), { recursive: true })
   await until(() => failed.mock.calls.length > 0)
   expect(failed.mock.calls[0]?.[0]).toMatchObject({ code, message: expect.stringContaining('deleted') })
 })
@@ -102,7 +104,8 @@ test.skipIf(process.platform === 'win32').each([
 test.skipIf(process.platform !== 'linux')('a node stops if a copy replaces its directory', async () => {
   const failed = vi.fn<(error: TroupeError) => void>()
   await load({ dataDir }, failed)
-  cpSync(dataDir, `${dataDir}.copy`, { recursive: true })
+  // The node may rename a new file meanwhile.
+  cpSync(dataDir, `${dataDir}.copy`, { recursive: true, filter: (file) => !file.endsWith('.new') })
   renameSync(dataDir, `${dataDir}.old`)
   renameSync(`${dataDir}.copy`, dataDir)
   await until(() => failed.mock.calls.length > 0)
