@@ -3,6 +3,7 @@
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import type { RunStatus, RunSummary } from '../../../../api/workflow/definition/handle.ts'
 import { hasEnded } from '../../../../api/workflow/history/head.ts'
+import { mailOf } from '../../../../api/workflow/history/mail.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { gather } from '../../../../call/gather.ts'
 import type { WorkflowFacts } from '../../check/workflows.ts'
@@ -108,10 +109,13 @@ class Audit {
 
   async #appears({ workflow, id }: RunSummary): Promise<boolean> {
     const { now, sleep } = this.#context
-    const run = this.#troupe.workflow(workflow).run(id)
-    for (const until = now() + ORPHAN_MS; now() < until; await sleep(RETRY_DELAY_MS))
+    const [run, mail] = [this.#troupe.workflow(workflow).run(id), this.#troupe.queue(mailOf(workflow))]
+    for (const until = now() + ORPHAN_MS; ; await sleep(RETRY_DELAY_MS)) {
+      const { waiting, leased } = await untilOk(this.#context, () => mail.stats())
       if ((await untilOk(this.#context, () => run.status())) !== undefined) return true
-    return false
+      // A start that hangs in its queue is no orphan.
+      if (now() >= until && waiting + leased === 0) return false
+    }
   }
 
   /** Only reads the run, because a command would wake one that Troupe has forgotten. */
