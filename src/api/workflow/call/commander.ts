@@ -142,10 +142,9 @@ export class Commander {
       return this.#posted.send(id, command, options).then(() => true)
     refuseWithin(this.#parts.driver, `the ${command.type} of a run`)
     const isForOwner = 'isUnchecked' in command
-    let mayHaveApplied = false
-    const placed = (): void => {
-      mayHaveApplied = true
-    }
+    // The tries that may have applied the command.
+    let tries = 0
+    const placed = (): void => void tries++
     signal?.throwIfAborted()
     this.#parts.closed.throwIfAborted()
     for (let round = 0; ; round++) {
@@ -155,10 +154,11 @@ export class Commander {
       try {
         return await (isDirect ? this.#write(id, command, call) : this.tellOwner(id, command, call, placed))
       } catch (error) {
+        if (isTroupeError(error, 'NOT_FOUND') && tries > (isDirect ? 0 : 1)) throw this.#gone(id, command.type, error)
         const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
         if (!isGivenUp && !isTransient(error)) throw error
-        mayHaveApplied ||= isTroupeError(error) && error.outcome === 'unknown'
-        if (isGivenUp || clock.now() >= deadline) throw this.#gaveUp(id, command, error, mayHaveApplied)
+        if (isTroupeError(error) && error.outcome === 'unknown') tries++
+        if (isGivenUp || clock.now() >= deadline) throw this.#gaveUp(id, command, error, tries > 0)
         if (!isTroupeError(error, 'TIMEOUT')) await pause(this.#parts, retryDelay(this.#parts, round))
       }
     }
@@ -168,10 +168,8 @@ export class Commander {
   async ask(id: string, asked: Asked, options: CallOptions): Promise<End> {
     const { clock } = this.#parts
     const { signal, deadline } = endOfCall(this.#parts, options)
-    let mayHaveApplied = false
-    const placed = (): void => {
-      mayHaveApplied = asked.type === 'update'
-    }
+    let tries = 0
+    const placed = asked.type === 'update' ? (): void => void tries++ : undefined
     signal?.throwIfAborted()
     if (this.#posted !== undefined) await this.#posted.awaitSignals(id, options)
     for (let round = 0; ; await pause(this.#parts, retryDelay(this.#parts, round++))) {
@@ -182,10 +180,11 @@ export class Commander {
         const message = `a program of version 0.3.0 executes ${this.store.nameOf(id)}, and knows no ${asked.type}: upgrade it`
         throw new TroupeError('UNSUPPORTED', message)
       } catch (error) {
+        if (isTroupeError(error, 'NOT_FOUND') && tries > 1) throw this.#gone(id, asked.type, error)
         const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
         if (!isGivenUp && !isTransient(error)) throw error
         if (isGivenUp || clock.now() >= deadline)
-          throw this.#gaveUp(id, { type: asked.type, isUnchecked: true }, error, mayHaveApplied)
+          throw this.#gaveUp(id, { type: asked.type, isUnchecked: true }, error, tries > 0)
       }
     }
   }
@@ -275,6 +274,12 @@ export class Commander {
     })
   }
 
+  /** The refusal of a repeat says nothing about the tries before it. */
+  #gone(id: string, type: string, cause: unknown): TroupeError {
+    const message = `${this.store.nameOf(id)} does not exist. If it has just expired or been deleted, it may have got the ${type}: check the id, and the effects of the run`
+    return new TroupeError('NOT_FOUND', message, { cause, outcome: 'unknown' })
+  }
+
   #gaveUp(
     id: string,
     command: { readonly type: string; readonly isUnchecked?: boolean },
@@ -283,17 +288,17 @@ export class Commander {
   ): unknown {
     const { type } = command
     const name = this.store.nameOf(id)
-    if (mayHaveApplied)
-      return new TroupeError(
-        'OUTCOME_UNKNOWN',
-        `the ${type} of ${name} may have happened: read its status, or repeat the call${type === 'update' ? ' with the same `deduplicate`' : ''}`,
-        {
-          cause,
-          details: { operationId: UNKNOWABLE_OPERATION, id },
-        },
-      )
-    if (this.programs > 0 || !('isUnchecked' in command) || !isTroupeError(cause, 'TIMEOUT')) return cause
-    const message = `no running program lists workflow '${this.store.workflow}' in the option \`workflows\` of open, so none can check the ${type}: start one`
-    return new TroupeError('UNREACHABLE', message, { cause, details: { workflow: this.store.workflow } })
+    const { workflow } = this.store
+    const lacksProgram = this.programs === 0 && 'isUnchecked' in command
+    const lack = `no running program lists workflow '${workflow}' in the option \`workflows\` of open`
+    if (mayHaveApplied) {
+      const remedy = `read its status, or repeat the call${type === 'update' ? ' with the same `deduplicate`' : ''}`
+      const message = `the ${type} of ${name} may have happened${lacksProgram ? `, and now ${lack}` : ''}: ${remedy}`
+      const details = { operationId: UNKNOWABLE_OPERATION, id }
+      return new TroupeError('OUTCOME_UNKNOWN', message, { cause, details })
+    }
+    if (!lacksProgram || !isTroupeError(cause, 'TIMEOUT')) return cause
+    const message = `${lack}, so none can check the ${type}: start one`
+    return new TroupeError('UNREACHABLE', message, { cause, details: { workflow } })
   }
 }

@@ -4,7 +4,6 @@ import { invalidArgument, unknownName } from '../../../base/argument.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
-import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import { STARTED_KEEP_MS } from '../definition/limits.ts'
@@ -58,13 +57,13 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
   await new LargeValues(store).copy(large, from, { run: id, nonce: fresh.nonce }, options)
   const pages = await store.writePages(id, fresh.nonce, all, options)
   const { version, seed, inputHash, givenHash, keep } = origin
-  let firstTry: WallMillis | undefined
-  const plan = (draft: Draft): void => {
+  let absentAt = fresh.startedAt
+  const plan = (draft: Draft, isInDoubt = false): void => {
     // While the answer was missing, the fork may have continued as new, or someone may have deleted it.
     if (draft.history.firstNonce === fresh.nonce || draft.deleted === fresh.nonce) return
     if (draft.head !== undefined) throw taken()
-    firstTry ??= draft.now
-    if (draft.now - firstTry > Math.min(keep, STARTED_KEEP_MS)) throw mayBeGone(store.nameOf(id), id)
+    if (!isInDoubt) absentAt = draft.now
+    if (draft.now - absentAt > Math.min(keep, STARTED_KEEP_MS)) throw mayBeGone(store.nameOf(id), id)
     if (draft.now - fresh.startedAt > FORKING_MS / 2)
       throw new TroupeError('TIMEOUT', `the fork of ${store.nameOf(wanted.origin)} has taken too long: try again`)
     draft.begin({

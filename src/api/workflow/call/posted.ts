@@ -101,7 +101,10 @@ export class PostedCommands {
     return call().catch(async (error: unknown) => {
       if (!isTroupeError(error, 'NOT_FOUND')) throw error
       await this.hasten(id, options)
-      return call()
+      return call().catch((again: unknown) => {
+        // The run may have got the first call before it was gone.
+        throw error.outcome === 'unknown' && isTroupeError(again, 'NOT_FOUND') ? error : again
+      })
     })
   }
 

@@ -25,8 +25,12 @@ export interface Writer {
 }
 
 export interface Change<Result> {
-  /** Adds the change to a draft, or throws before it has changed anything. It may be called several times. */
-  readonly plan: (draft: Draft) => Result
+  /**
+   * Adds the change to a draft, or throws before it has changed anything. It may be called several times.
+   *
+   * @param isInDoubt whether an earlier commit may have made the change
+   */
+  readonly plan: (draft: Draft, isInDoubt?: boolean) => Result
   /** Whether the change needs a commit of its own: it has the effects of a step, or ends the history. */
   readonly isAlone?: boolean
   /** Whether the change stops the run. It overtakes the changes for which the engine has no room. */
@@ -176,12 +180,13 @@ export class RunLog {
       try {
         if (caller?.isOver === true && pending.doubt === undefined)
           throw new TroupeError('TIMEOUT', 'the command has waited longer than its `timeout`: try again')
-        pending.result = plan(draft)
+        pending.result = plan(draft, pending.doubt !== undefined)
         taken.push(pending)
       } catch (error) {
         // A refusal may follow from a change in this draft that is not committed yet.
         if (taken.length > 0) count--
-        else pending.reject(error)
+        // A run that is gone no longer shows whether it has got the change.
+        else pending.reject(isTroupeError(error, 'NOT_FOUND') ? (pending.doubt ?? error) : error)
         break
       }
       if (isAlone) break
@@ -213,7 +218,7 @@ export class RunLog {
       return pause(this.#store.parts, retryDelay(this.#store.parts, this.#failures++))
     }
     for (const { reject, doubt } of taken.length > 0 ? taken : this.#pending.splice(0))
-      reject(isOutage(error) ? (doubt ?? error) : error)
+      reject(isOutage(error) || !this.#writer.isHeld() ? (doubt ?? error) : error)
   }
 
   async #read(): Promise<void> {

@@ -32,17 +32,50 @@ test.each([
   const run = stage.open().workflow('w').run('a')
   await stage.start(owner, workflow)
   if (comes === 'during') await stage.tell(owner.close())
-  stage.around = async (commit, effects) => {
-    if (!effects.some((effect) => effect.type === 'set' && effect.key === 'a')) return commit()
+  stage.afterCommit('a', () => {
     stage.around = () => Promise.reject(new TroupeError('UNREACHABLE', 'no node answers'))
-    await commit()
     void owner.close()
     return never()
-  }
+  })
   const outcome = CALLS[type](run).catch((error: unknown) => error)
   await stage.world.pass(1)
   if (comes === 'during') owner = stage.open(workflow)
   const error = await stage.tell(outcome)
   expect(await run.history()).toContainEqual(expect.objectContaining({ type, name: 'add' }))
   expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+})
+
+test.each(['signal', 'update'] as const)('a stored %s has not failed if its repeat finds no run', async (type) => {
+  const stage = new Stage()
+  const owner = stage.open(workflow)
+  const run = stage.open().workflow('w').run('a')
+  await stage.start(owner, workflow)
+  stage.afterCommit('a', async () => {
+    void owner.close()
+    await stage.world.sleep(100)
+    await run.kill()
+    await run.delete()
+    stage.open(workflow)
+    return never()
+  })
+  await expect(stage.tell<unknown>(CALLS[type](run))).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'unknown' })
+})
+
+test.each(['signal', 'update'] as const)('a %s for a run that has never existed has failed', async (type) => {
+  const stage = new Stage()
+  for (const troupe of [stage.open(workflow), stage.open()]) {
+    const sent = CALLS[type](troupe.workflow('w').run('a'))
+    await expect(stage.tell<unknown>(sent)).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'failed' })
+  }
+})
+
+test('an unknown outcome says that no program is left', async () => {
+  const stage = new Stage()
+  const owner = stage.open(workflow)
+  const run = stage.open().workflow('w').run('a')
+  await stage.start(owner, workflow)
+  await expect(stage.tell(owner.close().then(() => CALLS.signal(run)))).rejects.toMatchObject({
+    code: 'OUTCOME_UNKNOWN',
+    message: expect.stringContaining("lists workflow 'w'"),
+  })
 })

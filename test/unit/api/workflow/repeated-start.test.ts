@@ -92,6 +92,18 @@ test('a repeated commit makes the fork if the first one was lost', async () => {
   expect([await statesOf(run), stage.done]).toEqual([['completed'], ['a', 'fork']])
 })
 
+test('refused commits leave no doubt about a fork, even if they outlast its retention', async () => {
+  const origin = await stage.run(paying(0, { retention: 1000 }), 0)
+  const until = stage.world.time.now() + 2000
+  stage.around = (commit, effects) =>
+    stage.world.time.now() < until && effects.some((effect) => effect.type === 'set' && effect.key === 'fork')
+      ? Promise.reject(new TroupeError('NO_QUORUM', 'refused'))
+      : commit()
+  await stage.tell(origin.fork({ id: 'fork', from: 'pay' }))
+  await stage.world.pass(500)
+  expect(stage.done).toEqual(['a', 'fork'])
+})
+
 test('the id of a deleted fork takes a new fork', async () => {
   const origin = await stage.run(paying(0), 0)
   const fork = () => stage.tell(origin.fork({ id: 'fork', from: 'pay' }))

@@ -39,6 +39,16 @@ export class Stage {
   /** Makes each commit of each program. */
   around: (commit: () => Commit, effects: Parameters<Transactions['commit']>[1]) => Commit = (commit) => commit()
 
+  /** Makes the next commit that writes this run. `failure` then takes the place of its answer. */
+  afterCommit(id: string, failure: () => Promise<never>): void {
+    this.around = async (commit, effects) => {
+      if (!effects.some((effect) => effect.type === 'set' && effect.key === id)) return commit()
+      this.around = (later) => later()
+      await commit()
+      return failure()
+    }
+  }
+
   open(...workflows: readonly WorkflowDefinition[]): Troupe {
     const log = new Log({ wallTime: () => this.world.time.wallTime() }, (event) => this.warnings.push(event))
     return this.world.openWith({ log }, ...workflows)

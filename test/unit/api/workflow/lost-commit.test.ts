@@ -1,0 +1,59 @@
+/** No program executes a workflow, so a caller stores its command itself. The answer to that commit is lost. */
+
+import { beforeEach, expect, test } from 'vitest'
+import { UNKNOWABLE_OPERATION } from '../../../../src/contract/convention/known-outcome.ts'
+import { defineWorkflow, type Troupe, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
+import { Stage } from './stage.ts'
+
+const workflow = defineWorkflow('w', async (run: WorkflowRun) => {
+  await run.step('pay', () => 1)
+  return run.signal('end')
+})
+const lost = () => new TroupeError('OUTCOME_UNKNOWN', 'lost', { details: { operationId: UNKNOWABLE_OPERATION } })
+
+let stage: Stage
+let client: Troupe
+beforeEach(async () => {
+  stage = new Stage()
+  const owner = stage.open(workflow)
+  await stage.start(owner, workflow)
+  await stage.tell(owner.close())
+  client = stage.open()
+  await stage.world.pass(100)
+})
+
+const CALLS = {
+  start: (signal: AbortSignal) => client.workflow(workflow).start(undefined, { id: 'b', signal }),
+  signal: (signal: AbortSignal) => client.workflow(workflow).run('a').signal('end', 1, { signal }),
+  fork: (signal: AbortSignal) => client.workflow(workflow).run('a').fork({ id: 'b', from: 'pay', signal }),
+}
+const CASES = (['start', 'signal', 'fork'] as const).flatMap((type) => ['abort', 'close'].map((end) => ({ type, end })))
+
+test.each(CASES)('the outcome of a $type stays unknown after an early $end', async ({ type, end }) => {
+  const abort = new AbortController()
+  const close = () => {
+    // A real connection refuses reads after its close.
+    stage.beforeRead = () => Promise.reject(new TroupeError('CLOSED', 'closed'))
+    return client.close()
+  }
+  stage.afterCommit(type === 'signal' ? 'a' : 'b', () => {
+    void stage.world.sleep(5).then(() => (end === 'abort' ? abort.abort() : close()))
+    return Promise.reject(lost())
+  })
+  await expect(stage.tell<unknown>(CALLS[type](abort.signal))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+})
+
+test('a stored signal has not failed if its repeat finds no run', async () => {
+  const run = client.workflow(workflow).run('a')
+  stage.afterCommit('a', async () => {
+    await run.kill()
+    await run.delete()
+    throw lost()
+  })
+  await expect(stage.tell(run.signal('end'))).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'unknown' })
+})
+
+test('a signal for a run that has never existed has failed', async () => {
+  const sent = client.workflow(workflow).run('b').signal('end')
+  await expect(stage.tell(sent)).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'failed' })
+})
