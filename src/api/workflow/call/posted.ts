@@ -100,11 +100,13 @@ export class PostedCommands {
   reach<Result>(id: string, options: CallOptions, call: () => Promise<Result>): Promise<Result> {
     return call().catch(async (error: unknown) => {
       if (!isTroupeError(error, 'NOT_FOUND')) throw error
-      await this.hasten(id, options)
-      return call().catch((again: unknown) => {
+      try {
+        await this.hasten(id, options)
+        return await call()
+      } catch (again) {
         // The run may have got the first call before it was gone.
-        throw error.outcome === 'unknown' && isTroupeError(again, 'NOT_FOUND') ? error : again
-      })
+        throw error.outcome === 'unknown' ? error : again
+      }
     })
   }
 

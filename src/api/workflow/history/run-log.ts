@@ -217,8 +217,9 @@ export class RunLog {
       this.#pending.unshift(...taken)
       return pause(this.#store.parts, retryDelay(this.#store.parts, this.#failures++))
     }
+    const keepsDoubt = isOutage(error) || isTroupeError(error, 'NOT_FOUND') || !this.#writer.isHeld()
     for (const { reject, doubt } of taken.length > 0 ? taken : this.#pending.splice(0))
-      reject(isOutage(error) || !this.#writer.isHeld() ? (doubt ?? error) : error)
+      reject(keepsDoubt ? (doubt ?? error) : error)
   }
 
   async #read(): Promise<void> {

@@ -1,6 +1,7 @@
 /** No program executes a workflow, so a caller stores its command itself. The answer to that commit is lost. */
 
 import { beforeEach, expect, test } from 'vitest'
+import { PostedCommands } from '../../../../src/api/workflow/call/posted.ts'
 import { UNKNOWABLE_OPERATION } from '../../../../src/contract/convention/known-outcome.ts'
 import { defineWorkflow, type Troupe, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { Stage } from './stage.ts'
@@ -51,6 +52,29 @@ test('a stored signal has not failed if its repeat finds no run', async () => {
     throw lost()
   })
   await expect(stage.tell(run.signal('end'))).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'unknown' })
+})
+
+test('a stored signal has not failed if its run is deleted while the caller reads it', async () => {
+  const run = client.workflow(workflow).run('a')
+  // This fills a page of the history.
+  for (let count = 0; count < 4; count++) await stage.tell(run.signal('other', 'x'.repeat(30_000)))
+  stage.afterCommit('a', () => {
+    stage.beforeRead = (map) => {
+      if (!map.includes('/page')) return
+      stage.beforeRead = () => undefined
+      return run.kill().then(async () => void (await run.delete()))
+    }
+    return Promise.reject(lost())
+  })
+  await expect(stage.tell(run.signal('end'))).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'unknown' })
+})
+
+test.each(['search', 'repeat'])('an outage in the %s for a posted run hides no doubt', async (at) => {
+  const [gone, down] = [new TroupeError('NOT_FOUND', '', { outcome: 'unknown' }), new TroupeError('UNREACHABLE', '')]
+  const find = () => (at === 'search' ? Promise.reject(down) : Promise.resolve())
+  const posted = new PostedCommands({ store: { workflow: 'w', parts: { driver: { messages: { find } } } } } as never)
+  const errors = [gone, down]
+  await expect(posted.reach('a', {}, () => Promise.reject(errors.shift()))).rejects.toBe(gone)
 })
 
 test('a signal for a run that has never existed has failed', async () => {
