@@ -7,6 +7,7 @@ import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import { pause } from '../../../call/pause.ts'
+import { isRetryable } from '../../../call/retry.ts'
 import type { CallOptions, OutgoingMessage, Sent } from '../../../contract/contract.ts'
 import { outside } from '../../../contract/middleware/within.ts'
 import { endOfCall } from '../../data/waiting.ts'
@@ -104,8 +105,10 @@ export class PostedCommands {
         await this.hasten(id, options)
         return await call()
       } catch (again) {
-        // The run may have got the first call before it was gone.
-        throw error.outcome === 'unknown' ? error : again
+        // The run may have got the first call before it was gone. Only an answer of a run says more than that.
+        const isUnanswered =
+          isRetryable(again) || isTroupeError(again, 'NOT_FOUND', 'CLOSED') || again === options.signal?.reason
+        throw isUnanswered && error.outcome === 'unknown' ? error : again
       }
     })
   }

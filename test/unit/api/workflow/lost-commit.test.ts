@@ -77,6 +77,15 @@ test.each(['search', 'repeat'])('an outage in the %s for a posted run hides no d
   await expect(posted.reach('a', {}, () => Promise.reject(errors.shift()))).rejects.toBe(gone)
 })
 
+test.each([new TroupeError('CONFLICT', 'finished'), new TroupeError('VALIDATION', 'refused'), lost()])(
+  'a doubt hides no answer of a posted run that has begun since: %s',
+  async (answer) => {
+    const posted = new PostedCommands({ store: { workflow: 'w', parts: { driver: { messages: {} } } } } as never)
+    const errors = [new TroupeError('NOT_FOUND', '', { outcome: 'unknown' }), answer]
+    await expect(posted.reach('a', {}, () => Promise.reject(errors.shift()))).rejects.toBe(answer)
+  },
+)
+
 test('a signal for a run that has never existed has failed', async () => {
   const sent = client.workflow(workflow).run('b').signal('end')
   await expect(stage.tell(sent)).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'failed' })
