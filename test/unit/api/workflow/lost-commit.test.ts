@@ -2,15 +2,13 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { PostedCommands } from '../../../../src/api/workflow/call/posted.ts'
-import { UNKNOWABLE_OPERATION } from '../../../../src/contract/convention/known-outcome.ts'
 import { defineWorkflow, type Troupe, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
-import { Stage } from './stage.ts'
+import { lost, Stage } from './stage.ts'
 
 const workflow = defineWorkflow('w', async (run: WorkflowRun) => {
   await run.step('pay', () => 1)
   return run.signal('end')
 })
-const lost = () => new TroupeError('OUTCOME_UNKNOWN', 'lost', { details: { operationId: UNKNOWABLE_OPERATION } })
 
 let stage: Stage
 let client: Troupe

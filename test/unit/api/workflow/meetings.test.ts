@@ -8,7 +8,7 @@ import {
   TroupeError,
   type WorkflowRun,
 } from '../../../../src/entry/index.ts'
-import { all, DAY, failing, HOUR, never, Stage, statesOf } from './stage.ts'
+import { all, DAY, failing, HOUR, never, Stage, statesOf, writes } from './stage.ts'
 
 let stage: Stage
 beforeEach(() => {
@@ -273,10 +273,7 @@ test('a scope that is cancelled by itself gives up a hanging step', async () => 
 test('a fork whose commit fails leaves no pages, and another fork keeps its own', async () => {
   const run = await stage.run(defineWorkflow('w', (run) => run.step('mail', () => {}).then(() => run.signal('end'))))
   const kept = await stage.tell(run.fork({ from: 'mail' }))
-  stage.around = (commit, effects) =>
-    effects.some((effect) => effect.type === 'set' && effect.key === 'b')
-      ? Promise.reject(new Error('broken'))
-      : commit()
+  stage.around = (commit, effects) => (writes(effects, 'b') ? Promise.reject(new Error('broken')) : commit())
   await expect(stage.tell(run.fork({ from: 'mail', id: 'b' }))).rejects.toThrow('broken')
   await stage.world.pass(2 * HOUR)
   const pages = stage.world.driver.maps.scan(

@@ -2,9 +2,8 @@
 
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { Commander } from '../../../../src/api/workflow/call/commander.ts'
-import { UNKNOWABLE_OPERATION } from '../../../../src/contract/convention/known-outcome.ts'
 import { defineWorkflow, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
-import { DAY, HOUR, Stage, statesOf } from './stage.ts'
+import { DAY, HOUR, lost, Stage, statesOf, writes } from './stage.ts'
 
 let stage: Stage
 beforeEach(() => {
@@ -12,7 +11,6 @@ beforeEach(() => {
 })
 
 const CASES = [0, 1, 3].flatMap((renewals) => [false, true].map((isDeleted) => ({ renewals, isDeleted })))
-const lost = () => new TroupeError('OUTCOME_UNKNOWN', 'lost', { details: { operationId: UNKNOWABLE_OPERATION } })
 
 /** Pays once, and then continues as new this often. */
 function paying(renewals: number, options = {}) {
@@ -26,7 +24,7 @@ function paying(renewals: number, options = {}) {
 /** The commit that makes the run `fork` fails with an unknown outcome after `delayed`, which may make it. */
 function loseAnswer(delayed: (commit: () => Promise<unknown>) => Promise<unknown>): void {
   stage.around = async (commit, effects) => {
-    if (!effects.some((effect) => effect.type === 'set' && effect.key === 'fork')) return commit()
+    if (!writes(effects, 'fork')) return commit()
     stage.around = (later) => later()
     await delayed(commit)
     throw lost()
@@ -96,7 +94,7 @@ test('refused commits leave no doubt about a fork, even if they outlast its rete
   const origin = await stage.run(paying(0, { retention: 1000 }), 0)
   const until = stage.world.time.now() + 2000
   stage.around = (commit, effects) =>
-    stage.world.time.now() < until && effects.some((effect) => effect.type === 'set' && effect.key === 'fork')
+    stage.world.time.now() < until && writes(effects, 'fork')
       ? Promise.reject(new TroupeError('NO_QUORUM', 'refused'))
       : commit()
   await stage.tell(origin.fork({ id: 'fork', from: 'pay' }))

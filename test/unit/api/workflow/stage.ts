@@ -2,7 +2,8 @@
 
 import type { WorkflowDefinition } from '../../../../src/api/workflow/definition/workflow.ts'
 import type { PeekRange, Transactions } from '../../../../src/contract/contract.ts'
-import type { RunHandle, RunState, Troupe } from '../../../../src/entry/index.ts'
+import { UNKNOWABLE_OPERATION } from '../../../../src/contract/convention/known-outcome.ts'
+import { type RunHandle, type RunState, type Troupe, TroupeError } from '../../../../src/entry/index.ts'
 import type { LogEvent } from '../../../../src/telemetry/log/event.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
 import { type EntityWorld, openWorld, replacing } from '../entity/world.ts'
@@ -42,7 +43,7 @@ export class Stage {
   /** Makes the next commit that writes this run. `failure` then takes the place of its answer. */
   afterCommit(id: string, failure: () => Promise<never>): void {
     this.around = async (commit, effects) => {
-      if (!effects.some((effect) => effect.type === 'set' && effect.key === id)) return commit()
+      if (!writes(effects, id)) return commit()
       this.around = (later) => later()
       await commit()
       return failure()
@@ -122,6 +123,15 @@ export function failing(message: string): () => never {
   return () => {
     throw new Error(message)
   }
+}
+
+export function writes(effects: Parameters<Transactions['commit']>[1], id: string): boolean {
+  return effects.some((effect) => effect.type === 'set' && effect.key === id)
+}
+
+/** The error of a call whose answer is lost. */
+export function lost(): TroupeError {
+  return new TroupeError('OUTCOME_UNKNOWN', 'lost', { details: { operationId: UNKNOWABLE_OPERATION } })
 }
 
 export function never(): Promise<never> {
