@@ -82,6 +82,8 @@ export class MailWorker {
     if (mail.type === 'enter' || mail.type === 'leave' || mail.type === 'tick')
       return new Gate(this.#definition, this.#commander.store, key, context).take({ id, key, value: mail, sentAt })
     if ('freed' in mail) return new Gate(this.#definition, this.#commander.store, mail.gate, context).free(mail.freed)
+    // With a time from before a jump of the calendar, an alarm would be postponed by the whole jump.
+    this.#parts.engineClock.reached(sentAt)
     if (mail.type === 'wake' && mail.alarm > (await this.#commander.store.time(key, NO_OPTIONS)) + EARLY_MS)
       return this.#postpone(key, mail.alarm, context)
     if (mail.type === 'wake' && mail.fork !== undefined) return this.#sweep(key, mail.fork)
