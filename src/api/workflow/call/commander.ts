@@ -4,6 +4,7 @@ import { LONGEST_MS } from '../../../base/argument.ts'
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import { isDenial } from '../../../call/denial.ts'
 import { pause } from '../../../call/pause.ts'
 import { isTransient, retryDelay } from '../../../call/retry.ts'
 import type { CallOptions, Shards } from '../../../contract/contract.ts'
@@ -151,11 +152,13 @@ export class Commander {
       const waitMs = pauseLength(TIMEOUTS, Math.floor(round / 2))
       const call = { timeout: Math.max(1, Math.min(waitMs, deadline - clock.now())), ...(signal && { signal }) }
       const isDirect = !isForOwner && (round % 2 === 1 || this.programs === 0)
+      const earlier = tries
       try {
         return await (isDirect ? this.#write(id, command, call) : this.tellOwner(id, command, call, placed))
       } catch (error) {
-        if (isTroupeError(error, 'NOT_FOUND') && tries > (isDirect ? 0 : 1)) throw this.#gone(id, command.type, error)
-        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
+        const isRepeat = earlier > 0 || tries > 1
+        if (isRepeat && isTroupeError(error, 'NOT_FOUND')) throw this.#gone(id, command.type, error)
+        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED') || (isRepeat && isDenial(error))
         if (!isGivenUp && !isTransient(error)) throw error
         if (isTroupeError(error) && error.outcome === 'unknown') tries++
         if (isGivenUp || clock.now() >= deadline) throw this.#gaveUp(id, command, error, tries > 0)
@@ -174,14 +177,16 @@ export class Commander {
     if (this.#posted !== undefined) await this.#posted.awaitSignals(id, options)
     for (let round = 0; ; await pause(this.#parts, retryDelay(this.#parts, round++))) {
       const call = { timeout: Math.max(1, Math.min(LONGEST_MS, deadline - clock.now())), ...(signal && { signal }) }
+      const earlier = tries
       try {
         const answer = await this.#call(id, { handler: COMMAND, input: [NO_COMMAND, asked], placed }, call)
         if (answer !== false) return answer as End
         const message = `a program of version 0.3.0 executes ${this.store.nameOf(id)}, and knows no ${asked.type}: upgrade it`
         throw new TroupeError('UNSUPPORTED', message)
       } catch (error) {
-        if (isTroupeError(error, 'NOT_FOUND') && tries > 1) throw this.#gone(id, asked.type, error)
-        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
+        const isRepeat = earlier > 0 || tries > 1
+        if (isRepeat && isTroupeError(error, 'NOT_FOUND')) throw this.#gone(id, asked.type, error)
+        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED') || (isRepeat && isDenial(error))
         if (!isGivenUp && !isTransient(error)) throw error
         if (isGivenUp || clock.now() >= deadline)
           throw this.#gaveUp(id, { type: asked.type, isUnchecked: true }, error, tries > 0)

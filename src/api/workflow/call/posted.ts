@@ -6,6 +6,7 @@
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
+import { isDenial } from '../../../call/denial.ts'
 import { pause } from '../../../call/pause.ts'
 import { isRetryable } from '../../../call/retry.ts'
 import type { CallOptions, OutgoingMessage, Sent } from '../../../contract/contract.ts'
@@ -107,7 +108,10 @@ export class PostedCommands {
       } catch (again) {
         // The run may have got the first call before it was gone. Only an answer of a run says more than that.
         const isUnanswered =
-          isRetryable(again) || isTroupeError(again, 'NOT_FOUND', 'CLOSED') || again === options.signal?.reason
+          isRetryable(again) ||
+          isDenial(again) ||
+          isTroupeError(again, 'NOT_FOUND', 'CLOSED') ||
+          again === options.signal?.reason
         throw isUnanswered && error.outcome === 'unknown' ? error : again
       }
     })

@@ -4,6 +4,7 @@
  */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isDenial } from '../../../call/denial.ts'
 import { pause } from '../../../call/pause.ts'
 import { isOutage, isTransient, retryDelay } from '../../../call/retry.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
@@ -217,7 +218,7 @@ export class RunLog {
       this.#pending.unshift(...taken)
       return pause(this.#store.parts, retryDelay(this.#store.parts, this.#failures++))
     }
-    const keepsDoubt = isOutage(error) || isTroupeError(error, 'NOT_FOUND') || !this.#writer.isHeld()
+    const keepsDoubt = isOutage(error) || isDenial(error) || isTroupeError(error, 'NOT_FOUND') || !this.#writer.isHeld()
     for (const { reject, doubt } of taken.length > 0 ? taken : this.#pending.splice(0))
       reject(keepsDoubt ? (doubt ?? error) : error)
   }

@@ -3,7 +3,7 @@
 import { beforeEach, expect, test } from 'vitest'
 import { PostedCommands } from '../../../../src/api/workflow/call/posted.ts'
 import { defineWorkflow, type Troupe, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
-import { lost, Stage } from './stage.ts'
+import { denied, lost, Stage } from './stage.ts'
 
 const workflow = defineWorkflow('w', async (run: WorkflowRun) => {
   await run.step('pay', () => 1)
@@ -42,6 +42,15 @@ test.each(CASES)('the outcome of a $type stays unknown after an early $end', asy
   await expect(stage.tell<unknown>(CALLS[type](abort.signal))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
 })
 
+test.each(['start', 'signal', 'fork'] as const)('the outcome of a %s stays unknown after a denial', async (type) => {
+  stage.afterCommit(type === 'signal' ? 'a' : 'b', () => {
+    stage.beforeRead = denied
+    return Promise.reject(lost())
+  })
+  const called = CALLS[type](new AbortController().signal)
+  await expect(stage.tell<unknown>(called)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+})
+
 test('a stored signal has not failed if its repeat finds no run', async () => {
   const run = client.workflow(workflow).run('a')
   stage.afterCommit('a', async () => {
@@ -67,8 +76,12 @@ test('a stored signal has not failed if its run is deleted while the caller read
   await expect(stage.tell(run.signal('end'))).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'unknown' })
 })
 
-test.each(['search', 'repeat'])('an outage in the %s for a posted run hides no doubt', async (at) => {
-  const [gone, down] = [new TroupeError('NOT_FOUND', '', { outcome: 'unknown' }), new TroupeError('UNREACHABLE', '')]
+test.each([
+  { code: 'UNREACHABLE', at: 'search' },
+  { code: 'UNREACHABLE', at: 'repeat' },
+  { code: 'UNAUTHENTICATED', at: 'search' },
+] as const)('$code in the $at for a posted run hides no doubt', async ({ code, at }) => {
+  const [gone, down] = [new TroupeError('NOT_FOUND', '', { outcome: 'unknown' }), new TroupeError(code, '')]
   const find = () => (at === 'search' ? Promise.reject(down) : Promise.resolve())
   const posted = new PostedCommands({ store: { workflow: 'w', parts: { driver: { messages: { find } } } } } as never)
   const errors = [gone, down]
@@ -87,4 +100,10 @@ test.each([new TroupeError('CONFLICT', 'finished'), new TroupeError('VALIDATION'
 test('a signal for a run that has never existed has failed', async () => {
   const sent = client.workflow(workflow).run('b').signal('end')
   await expect(stage.tell(sent)).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'failed' })
+})
+
+test.each(['start', 'signal', 'fork'] as const)('a %s has failed if its first commit is denied', async (type) => {
+  stage.around = denied
+  const called = CALLS[type](new AbortController().signal)
+  await expect(stage.tell<unknown>(called)).rejects.toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'failed' })
 })

@@ -8,7 +8,7 @@ import {
   TroupeError,
   type WorkflowRun,
 } from '../../../../src/entry/index.ts'
-import { never, Stage } from './stage.ts'
+import { denied, lost, never, Stage } from './stage.ts'
 
 const add = defineUpdate<void, number>('add')
 const workflow = defineWorkflow('w', (run: WorkflowRun) => {
@@ -59,6 +59,28 @@ test.each(['signal', 'update'] as const)('a stored %s has not failed if its repe
     return never()
   })
   await expect(stage.tell<unknown>(CALLS[type](run))).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'unknown' })
+})
+
+test.each(['signal', 'update'] as const)('a stored %s has not failed if its repeat is denied', async (type) => {
+  const stage = new Stage()
+  const owner = stage.open(workflow)
+  const run = stage.open().workflow('w').run('a')
+  await stage.start(owner, workflow)
+  stage.afterCommit('a', () => {
+    stage.beforeRead = denied
+    return Promise.reject(lost())
+  })
+  await expect(stage.tell<unknown>(CALLS[type](run))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+})
+
+test.each(['signal', 'update'] as const)('the %s has failed if its first commit is denied', async (type) => {
+  const stage = new Stage()
+  const run = await stage.run(workflow)
+  stage.around = denied
+  await expect(stage.tell<unknown>(CALLS[type](run))).rejects.toMatchObject({
+    code: 'UNAUTHENTICATED',
+    outcome: 'failed',
+  })
 })
 
 test.each(['signal', 'update'] as const)('a %s for a run that has never existed has failed', async (type) => {

@@ -134,6 +134,11 @@ export function lost(): TroupeError {
   return new TroupeError('OUTCOME_UNKNOWN', 'lost', { details: { operationId: UNKNOWABLE_OPERATION } })
 }
 
+/** A call whose login the engine refuses. */
+export function denied(): Promise<never> {
+  return Promise.reject(new TroupeError('UNAUTHENTICATED', 'the password has expired'))
+}
+
 export function never(): Promise<never> {
   return new Promise(() => {})
 }
