@@ -1,6 +1,6 @@
 /** Lets a loop outlast a short denial. Tokens expire, and operators replace rights, while programs run. */
 
-import { isTroupeError, type TroupeError } from '../base/error.ts'
+import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Millis, TimePorts } from '../base/time.ts'
 import { pause } from './pause.ts'
 
@@ -12,6 +12,14 @@ const QUIET_MS: Millis = 15_000
 /** Whether an engine has refused the login, or the user lacks a right. */
 export function isDenial(error: unknown): error is TroupeError {
   return isTroupeError(error, 'UNAUTHENTICATED', 'FORBIDDEN')
+}
+
+/** The denial of a repeat says nothing about the tries before it. It keeps its code, which names the remedy. */
+export function deniedRepeat(denial: TroupeError): TroupeError {
+  if (denial.outcome === 'unknown') return denial
+  const { code, message, details } = denial
+  const doubt = `${message} (an earlier try got no answer, and may have had its effect)`
+  return new TroupeError(code, doubt, { cause: denial, details, outcome: 'unknown' })
 }
 
 export interface DenialPolicy {

@@ -4,7 +4,7 @@ import { LONGEST_MS } from '../../../base/argument.ts'
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { isDenial } from '../../../call/denial.ts'
+import { deniedRepeat, isDenial } from '../../../call/denial.ts'
 import { pause } from '../../../call/pause.ts'
 import { isTransient, retryDelay } from '../../../call/retry.ts'
 import type { CallOptions, Shards } from '../../../contract/contract.ts'
@@ -158,7 +158,8 @@ export class Commander {
       } catch (error) {
         const isRepeat = earlier > 0 || tries > 1
         if (isRepeat && isTroupeError(error, 'NOT_FOUND')) throw this.#gone(id, command.type, error)
-        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED') || (isRepeat && isDenial(error))
+        if (isRepeat && isDenial(error)) throw deniedRepeat(error)
+        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
         if (!isGivenUp && !isTransient(error)) throw error
         if (isTroupeError(error) && error.outcome === 'unknown') tries++
         if (isGivenUp || clock.now() >= deadline) throw this.#gaveUp(id, command, error, tries > 0)
@@ -186,7 +187,8 @@ export class Commander {
       } catch (error) {
         const isRepeat = earlier > 0 || tries > 1
         if (isRepeat && isTroupeError(error, 'NOT_FOUND')) throw this.#gone(id, asked.type, error)
-        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED') || (isRepeat && isDenial(error))
+        if (isRepeat && isDenial(error)) throw deniedRepeat(error)
+        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
         if (!isGivenUp && !isTransient(error)) throw error
         if (isGivenUp || clock.now() >= deadline)
           throw this.#gaveUp(id, { type: asked.type, isUnchecked: true }, error, tries > 0)

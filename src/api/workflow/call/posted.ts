@@ -6,7 +6,7 @@
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
-import { isDenial } from '../../../call/denial.ts'
+import { deniedRepeat, isDenial } from '../../../call/denial.ts'
 import { pause } from '../../../call/pause.ts'
 import { isRetryable } from '../../../call/retry.ts'
 import type { CallOptions, OutgoingMessage, Sent } from '../../../contract/contract.ts'
@@ -107,12 +107,11 @@ export class PostedCommands {
         return await call()
       } catch (again) {
         // The run may have got the first call before it was gone. Only an answer of a run says more than that.
+        if (error.outcome !== 'unknown') throw again
+        if (isDenial(again)) throw deniedRepeat(again)
         const isUnanswered =
-          isRetryable(again) ||
-          isDenial(again) ||
-          isTroupeError(again, 'NOT_FOUND', 'CLOSED') ||
-          again === options.signal?.reason
-        throw isUnanswered && error.outcome === 'unknown' ? error : again
+          isRetryable(again) || isTroupeError(again, 'NOT_FOUND', 'CLOSED') || again === options.signal?.reason
+        throw isUnanswered ? error : again
       }
     })
   }

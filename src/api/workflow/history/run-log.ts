@@ -4,7 +4,7 @@
  */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { isDenial } from '../../../call/denial.ts'
+import { deniedRepeat, isDenial } from '../../../call/denial.ts'
 import { pause } from '../../../call/pause.ts'
 import { isOutage, isTransient, retryDelay } from '../../../call/retry.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
@@ -143,9 +143,9 @@ export class RunLog {
   async #writeSome(taken: Pending[]): Promise<boolean> {
     const { engineClock } = this.#store.parts
     const shards = this.#store.shards ?? (await this.#store.learnShards())
-    if (engineClock.isStale) await engineClock.compare(this.#store.map, this.id, this.#writer.options)
     const { reads, code } = this.#pending[0]?.change ?? {}
     if (reads === 'again' || (reads === 'once' && !this.#isKnown)) await this.#read()
+    if (engineClock.isStale) await engineClock.compare(this.#store.map, this.id, this.#writer.options)
     if (code !== undefined) await code.catchUp()
     const former = this.#stored
     const draft = new Draft(this, Math.floor(engineClock.wallTime()))
@@ -218,9 +218,11 @@ export class RunLog {
       this.#pending.unshift(...taken)
       return pause(this.#store.parts, retryDelay(this.#store.parts, this.#failures++))
     }
-    const keepsDoubt = isOutage(error) || isDenial(error) || isTroupeError(error, 'NOT_FOUND') || !this.#writer.isHeld()
-    for (const { reject, doubt } of taken.length > 0 ? taken : this.#pending.splice(0))
-      reject(keepsDoubt ? (doubt ?? error) : error)
+    const keepsDoubt = isOutage(error) || isTroupeError(error, 'NOT_FOUND') || !this.#writer.isHeld()
+    for (const { reject, doubt } of taken.length > 0 ? taken : this.#pending.splice(0)) {
+      if (doubt !== undefined && isDenial(error)) reject(deniedRepeat(error))
+      else reject(keepsDoubt ? (doubt ?? error) : error)
+    }
   }
 
   async #read(): Promise<void> {
@@ -238,6 +240,8 @@ export class RunLog {
     if (!isContinued) this.history = new RunHistory()
     for (const record of records.slice(this.history.records.length)) this.history.add(record)
     if (head !== undefined) this.history.note(head.notes)
+    // Another program may have noticed a jump of the calendar first.
+    this.#store.parts.engineClock.reached(records.at(-1)?.at ?? 0)
     this.#stored = stored
   }
 }

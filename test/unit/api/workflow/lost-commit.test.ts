@@ -2,8 +2,8 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { PostedCommands } from '../../../../src/api/workflow/call/posted.ts'
-import { defineWorkflow, type Troupe, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
-import { denied, lost, Stage } from './stage.ts'
+import { defineMap, defineWorkflow, type Troupe, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
+import { DENIED_REPEAT, denied, lost, Stage, writes } from './stage.ts'
 
 const workflow = defineWorkflow('w', async (run: WorkflowRun) => {
   await run.step('pay', () => 1)
@@ -48,7 +48,14 @@ test.each(['start', 'signal', 'fork'] as const)('the outcome of a %s stays unkno
     return Promise.reject(lost())
   })
   const called = CALLS[type](new AbortController().signal)
-  await expect(stage.tell<unknown>(called)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  await expect(stage.tell<unknown>(called)).rejects.toMatchObject(DENIED_REPEAT)
+})
+
+test('a denial in the search for a posted run hides no doubt', async () => {
+  const driver = { messages: { find: denied } }
+  const posted = new PostedCommands({ store: { workflow: 'w', parts: { driver } } } as never)
+  const gone = new TroupeError('NOT_FOUND', '', { outcome: 'unknown' })
+  await expect(posted.reach('a', {}, () => Promise.reject(gone))).rejects.toMatchObject(DENIED_REPEAT)
 })
 
 test('a stored signal has not failed if its repeat finds no run', async () => {
@@ -76,12 +83,8 @@ test('a stored signal has not failed if its run is deleted while the caller read
   await expect(stage.tell(run.signal('end'))).rejects.toMatchObject({ code: 'NOT_FOUND', outcome: 'unknown' })
 })
 
-test.each([
-  { code: 'UNREACHABLE', at: 'search' },
-  { code: 'UNREACHABLE', at: 'repeat' },
-  { code: 'UNAUTHENTICATED', at: 'search' },
-] as const)('$code in the $at for a posted run hides no doubt', async ({ code, at }) => {
-  const [gone, down] = [new TroupeError('NOT_FOUND', '', { outcome: 'unknown' }), new TroupeError(code, '')]
+test.each(['search', 'repeat'])('an outage in the %s for a posted run hides no doubt', async (at) => {
+  const [gone, down] = [new TroupeError('NOT_FOUND', '', { outcome: 'unknown' }), new TroupeError('UNREACHABLE', '')]
   const find = () => (at === 'search' ? Promise.reject(down) : Promise.resolve())
   const posted = new PostedCommands({ store: { workflow: 'w', parts: { driver: { messages: { find } } } } } as never)
   const errors = [gone, down]
@@ -106,4 +109,18 @@ test.each(['start', 'signal', 'fork'] as const)('a %s has failed if its first co
   stage.around = denied
   const called = CALLS[type](new AbortController().signal)
   await expect(stage.tell<unknown>(called)).rejects.toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'failed' })
+})
+
+test('a step names the denial of its effects, also after a lost answer', async () => {
+  const secrets = defineMap<number>('secrets')
+  const keep = defineWorkflow('keep', (run: WorkflowRun) =>
+    run.step('write', (context) => context.set(secrets, 'k', 1), { maxAttempts: 1 }),
+  )
+  let commits = 0
+  stage.around = (commit, effects) => {
+    if (!writes(effects, 'k')) return commit()
+    return commits++ === 0 ? Promise.reject(lost()) : denied()
+  }
+  await expect(stage.result(await stage.run(keep))).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+  expect(commits).toBe(2)
 })

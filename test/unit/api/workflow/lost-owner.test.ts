@@ -8,7 +8,7 @@ import {
   TroupeError,
   type WorkflowRun,
 } from '../../../../src/entry/index.ts'
-import { denied, lost, never, Stage } from './stage.ts'
+import { DENIED_REPEAT, denied, lost, never, Stage } from './stage.ts'
 
 const add = defineUpdate<void, number>('add')
 const workflow = defineWorkflow('w', (run: WorkflowRun) => {
@@ -70,7 +70,7 @@ test.each(['signal', 'update'] as const)('a stored %s has not failed if its repe
     stage.beforeRead = denied
     return Promise.reject(lost())
   })
-  await expect(stage.tell<unknown>(CALLS[type](run))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  await expect(stage.tell<unknown>(CALLS[type](run))).rejects.toMatchObject(DENIED_REPEAT)
 })
 
 test.each(['signal', 'update'] as const)('the %s has failed if its first commit is denied', async (type) => {

@@ -134,6 +134,9 @@ export function lost(): TroupeError {
   return new TroupeError('OUTCOME_UNKNOWN', 'lost', { details: { operationId: UNKNOWABLE_OPERATION } })
 }
 
+/** The error after `denied` has refused a repeat. */
+export const DENIED_REPEAT = { code: 'UNAUTHENTICATED', outcome: 'unknown' } as const
+
 /** A call whose login the engine refuses. */
 export function denied(): Promise<never> {
   return Promise.reject(new TroupeError('UNAUTHENTICATED', 'the password has expired'))
