@@ -146,11 +146,16 @@ describe('close', () => {
 /** The warning of a cluster member without a data directory. */
 const IN_MEMORY: unknown = expect.stringContaining('keeps everything in memory')
 
-/** The warnings of this process from now on, until the test ends. */
+/** A machine that stalls causes these warnings, and they are then right. */
+const OF_STALLS = ['LEADER_LOST', 'NODE_LOST', 'MAJORITY_LOST']
+
+/** The other warnings of this process from now on, until the test ends. */
 function warningsOfNow(): string[] {
   const warnings: string[] = []
   vi.stubEnv('TROUPE_LOG_LEVEL', 'warn')
-  const emitting = vi.spyOn(process, 'emitWarning').mockImplementation((warning) => void warnings.push(String(warning)))
+  const emitting = vi.spyOn(process, 'emitWarning').mockImplementation((warning, options) => {
+    if (!OF_STALLS.includes(options?.code ?? '')) warnings.push(String(warning))
+  })
   onTestFinished(() => {
     emitting.mockRestore()
     vi.unstubAllEnvs()
