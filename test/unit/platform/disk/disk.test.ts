@@ -13,6 +13,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -30,10 +31,11 @@ beforeEach(() => {
   directory = join(mkdtempSync(join(tmpdir(), 'troupe-disk-')), 'data')
 })
 
-afterEach(() => {
+afterEach(async () => {
   disk?.close()
   disk = undefined
-  rmSync(dirname(directory), { recursive: true, force: true })
+  // A closed file stays open until its last read ends, and Windows removes its directory only then.
+  await rm(dirname(directory), { recursive: true, force: true, maxRetries: 20 })
 })
 
 type Place = SyncPlace | 'pool'
