@@ -39,6 +39,8 @@ const QUIET = {
   YARN_ENABLE_TELEMETRY: '0',
   npm_config_update_notifier: 'false',
 }
+/** By default, npm waits for a silent registry as long as a test waits for npm, and so it never asks again. */
+const OWN = { ...QUIET, npm_config_fetch_timeout: '60000' }
 /** The settings of this checkout and of vitest, which the projects of users do not have. */
 const FOREIGN = /^(npm_(?!config_(registry|cache)$)|NODE_ENV$|CI$|VITEST|FORCE_COLOR$)/
 
@@ -121,9 +123,9 @@ export class Project {
   /** Starts a line of the shell, whose processes end together. */
   start(line: string): OsProcess {
     const foreign = Object.keys(process.env).filter((name) => FOREIGN.test(name) && /^\w+$/.test(name))
-    const script = `unset _none ${foreign.filter((name) => !(name in QUIET)).join(' ')}; cd '${this.folder}' && ${line}`
+    const script = `unset _none ${foreign.filter((name) => !(name in OWN)).join(' ')}; cd '${this.folder}' && ${line}`
     const PATH = `${join(this.folder, 'node_modules/.bin')}:${process.env.PATH}`
-    return new OsProcess('sh', ['-c', script], { ...QUIET, PATH, ...this.environment }, { terminal: true })
+    return new OsProcess('sh', ['-c', script], { ...OWN, PATH, ...this.environment }, { terminal: true })
   }
 
   /** Runs a line of the shell, which must succeed. */
