@@ -156,9 +156,7 @@ export class Commander {
       try {
         return await (isDirect ? this.#write(id, command, call) : this.tellOwner(id, command, call, placed))
       } catch (error) {
-        const isRepeat = earlier > 0 || tries > 1
-        if (isRepeat && isTroupeError(error, 'NOT_FOUND')) throw this.#gone(id, command.type, error)
-        if (isRepeat && isDenial(error)) throw deniedRepeat(error)
+        if (earlier > 0 || tries > 1) this.#throwIfRepeatRefused(id, command.type, error)
         const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
         if (!isGivenUp && !isTransient(error)) throw error
         if (isTroupeError(error) && error.outcome === 'unknown') tries++
@@ -185,9 +183,7 @@ export class Commander {
         const message = `a program of version 0.3.0 executes ${this.store.nameOf(id)}, and knows no ${asked.type}: upgrade it`
         throw new TroupeError('UNSUPPORTED', message)
       } catch (error) {
-        const isRepeat = earlier > 0 || tries > 1
-        if (isRepeat && isTroupeError(error, 'NOT_FOUND')) throw this.#gone(id, asked.type, error)
-        if (isRepeat && isDenial(error)) throw deniedRepeat(error)
+        if (earlier > 0 || tries > 1) this.#throwIfRepeatRefused(id, asked.type, error)
         const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
         if (!isGivenUp && !isTransient(error)) throw error
         if (isGivenUp || clock.now() >= deadline)
@@ -282,9 +278,11 @@ export class Commander {
   }
 
   /** The refusal of a repeat says nothing about the tries before it. */
-  #gone(id: string, type: string, cause: unknown): TroupeError {
+  #throwIfRepeatRefused(id: string, type: string, cause: unknown): void {
+    if (isDenial(cause)) throw deniedRepeat(cause)
+    if (!isTroupeError(cause, 'NOT_FOUND')) return
     const message = `${this.store.nameOf(id)} does not exist. If it has just expired or been deleted, it may have got the ${type}: check the id, and the effects of the run`
-    return new TroupeError('NOT_FOUND', message, { cause, outcome: 'unknown' })
+    throw new TroupeError('NOT_FOUND', message, { cause, outcome: 'unknown' })
   }
 
   #gaveUp(
