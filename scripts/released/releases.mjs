@@ -9,6 +9,7 @@ export const RELEASES = /** @type {const} */ ({
   '0.2.0': '378361d',
   '0.3.0': '1fb6402',
   '0.4.0': 'dd6cb98',
+  '0.5.0': 'b8cfff8',
 })
 
 const root = fileURLToPath(new URL('../../', import.meta.url))

@@ -1,2 +1,2 @@
 /** The version of Troupe, as in `package.json`, which a bundled application does not have. */
-export const VERSION = '0.5.0'
+export const VERSION = '0.6.0'

@@ -26,8 +26,11 @@ export const LEVEL_0_4: Level = 5
 /** The level of version 0.5.0. Its members know stand-bys, and make a last backup together. */
 export const LEVEL_0_5: Level = 6
 
+/** The level of version 0.6.0. Entries of lower levels keep the results of version 0.5.0. */
+export const LEVEL_0_6: Level = 7
+
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
-export const LEVEL: Level = 6
+export const LEVEL: Level = LEVEL_0_6
 
 /** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
 export function expectLevel(what: string, found: Level, known: Level): void {
