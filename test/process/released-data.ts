@@ -1,4 +1,4 @@
-/** The kinds of data that versions 0.2.0 to 0.4.0 have added, as the archives in test/fixture have them. */
+/** The kinds of data that versions 0.2.0 to 0.5.0 have added, as the archives in test/fixture have them. */
 
 import { expect } from 'vitest'
 import { gather } from '../../src/call/gather.ts'
@@ -84,8 +84,25 @@ const shopping = defineWorkflow(
   kept,
 )
 
+const contract = defineWorkflow(
+  'contract',
+  async (run) => {
+    const text = await run.step('draft', (): string => {
+      throw new Error('a finished step has run again')
+    })
+    const both = (scope: typeof run) => Promise.all([scope.signal('legal'), scope.signal('finance')])
+    const first = await run.race({ approved: both, reminded: run.signal('remind') })
+    const early = await Promise.race([run.signal('note'), run.sleep(50).then(() => 'slept')])
+    run.progress('waiting')
+    const second = await run.race({ approved: both, late: run.sleep(NINE_YEARS) })
+    const terms = [text.length, first.name, early, second.value, await run.signal('note')]
+    return run.step('sign', () => terms)
+  },
+  kept,
+)
+
 /** The options with which a program runs the entities and workflows of the archives. */
-export const CODE = { entities: [basket, account], workflows: [order, double, helper, shopping] } as const
+export const CODE = { entities: [basket, account], workflows: [order, double, helper, shopping, contract] } as const
 
 async function valuesOf(troupe: Troupe, map: MapDefinition<unknown>): Promise<unknown[]> {
   return (await gather(troupe.map(map).scan())).map(({ value }) => value)
@@ -161,4 +178,18 @@ export async function expectDataOfFourth(troupe: Troupe): Promise<void> {
   for (const run of [finished, waiting])
     expect((await gather(run.stream())).map(({ value }) => value)).toEqual(['good', 'day', 'bye'])
   expect(await gather(troupe.workflows.list({ labels: { customer: 'ann' } }))).toHaveLength(2)
+}
+
+/** Checks the large results, races, and limits and holds of keys that came with 0.5.0. */
+export async function expectDataOfFifth(troupe: Troupe): Promise<void> {
+  const termsWith = (word: string): unknown[] => [3_000_000, 'reminded', 'slept', ['yes from legal', word], 'kept']
+  expect(await troupe.workflow(contract).run('contract-1').result()).toEqual(termsWith('yes'))
+  const waiting = troupe.workflow(contract).run('contract-2')
+  await waiting.signal('finance', 'late')
+  expect(await waiting.result()).toEqual(termsWith('late'))
+
+  const prompts = troupe.queue(defineQueue('prompts', { perKey: { limit: 3 } }))
+  const { waiting: ready, delayed } = await prompts.stats({ key: 'held' })
+  expect(ready + delayed).toBe(3)
+  await expect(prompts.send(3, { key: 'held' })).rejects.toMatchObject({ code: 'FULL' })
 }

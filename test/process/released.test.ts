@@ -1,21 +1,21 @@
 /**
- * Data directories, backups and tables of the released versions can be opened with all their data. They are in
- * test/fixture, without the zeros at the ends of files. Each version has also stored the data of the earlier ones.
+ * Data directories, backups, exports and tables of the released versions can be opened with all their data. They are in
+ * test/fixture. Each version has also stored the data of the earlier ones.
  */
 
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { brotliDecompressSync } from 'node:zlib'
+import { join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { RELEASES as COMMITS } from '../../scripts/released/releases.mjs'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
 import { gather } from '../../src/call/gather.ts'
 import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/entry/index.ts'
-import { troupe as command, freePorts, root } from './os-process.ts'
+import { troupe as command, freePorts } from './os-process.ts'
 import { Postgres } from './postgres.ts'
+import { messagesDigestOf, PINNED, unpackInto, usersDigestOf, type Version } from './released-archive.ts'
 import {
   CODE,
+  expectDataOfFifth,
   expectDataOfFourth,
   expectDataOfSecond,
   expectDataOfThird,
@@ -23,7 +23,7 @@ import {
 } from './released-data.ts'
 
 interface Release {
-  readonly version: keyof typeof COMMITS
+  readonly version: Version
   /** A time soon after the data was written. The records of 0.1.0 expire a week later. */
   readonly writtenAt: string
   /** The checks of the data that 0.1.0 did not have. */
@@ -46,7 +46,13 @@ const FOURTH: Release = {
   writtenAt: '2027-01-02T18:10Z',
   later: [...THIRD.later, expectDataOfFourth],
 }
-const RELEASES = [FIRST, SECOND, THIRD, FOURTH].map((release) => [release.version, release] as const)
+const FIFTH: Release = {
+  version: '0.5.0',
+  writtenAt: '2027-01-05T17:10Z',
+  later: [...FOURTH.later, expectDataOfFifth],
+}
+const named = (...releases: Release[]) => releases.map((release) => [release.version, release] as const)
+const RELEASES = named(FIRST, SECOND, THIRD, FOURTH, FIFTH)
 
 let directory: string
 const opened: Troupe[] = []
@@ -59,22 +65,10 @@ afterEach(async () => {
   rmSync(directory, { recursive: true })
 })
 
-/**
- * Unpacks an archive: one line of JSON with the name, stored bytes and size of each file, followed by the stored bytes.
- * Also sets the clock to the time of the archive.
- */
+/** Unpacks an archive, and sets the clock to its time. */
 function unpack({ version, writtenAt }: Release, archive: string): void {
   vi.spyOn(Date, 'now').mockImplementation(() => Date.parse(writtenAt) + Math.floor(performance.now()))
-  const bytes = brotliDecompressSync(readFileSync(join(root, 'test/fixture', COMMITS[version], archive)))
-  let at = bytes.indexOf('\n') + 1
-  const files: [name: string, kept: number, size: number][] = JSON.parse(bytes.toString('utf8', 0, at))
-  for (const [name, kept, size] of files) {
-    const file = join(directory, name)
-    mkdirSync(dirname(file), { recursive: true })
-    writeFileSync(file, bytes.subarray(at, at + kept))
-    truncateSync(file, size)
-    at += kept
-  }
+  unpackInto(directory, version, archive)
 }
 
 async function started({ later }: Release, options: object): Promise<Troupe> {
@@ -85,6 +79,7 @@ async function started({ later }: Release, options: object): Promise<Troupe> {
 
 /** Checks one item of every kind of data, and returns the number of users. */
 async function expectAll(troupe: Troupe, { later }: Release): Promise<number> {
+  expect({ users: await usersDigestOf(troupe), messages: await messagesDigestOf(troupe) }).toEqual(PINNED)
   const longTimeout = { timeout: 50_000 }
   const users = troupe.map(defineMap<unknown>('users'))
   expect((await users.get('__proto__', longTimeout))?.value).toBe('__proto__')
@@ -129,12 +124,12 @@ async function expectAll(troupe: Troupe, { later }: Release): Promise<number> {
 }
 
 test.each(RELEASES)('the data directory of a single node of version %s opens with all its data', async (_, release) => {
-  unpack(release, 'one.br')
+  unpack(release, 'one')
   expect(await expectAll(await started(release, { dataDir: directory }), release)).toBe(450)
 })
 
 test('a snapshot of version 0.1.0 opens with all its data', async () => {
-  unpack(FIRST, 'snapped.br')
+  unpack(FIRST, 'snapped')
   // Version 0.2.0 has the same format of snapshots, and keeps copies of their data in such files.
   const copies = ['cold-32', 'image-1-7']
   for (const name of copies) writeFileSync(join(directory, name), 'a copy')
@@ -144,19 +139,22 @@ test('a snapshot of version 0.1.0 opens with all its data', async () => {
   expect(await expectAll(troupe, FIRST)).toBe(450)
 })
 
-test('snapshots of version 0.3.0 open with all their data, also with that in cold blocks', async () => {
-  unpack(THIRD, 'snapped.br')
-  const troupe = await started(THIRD, { dataDir: directory })
-  expect((await troupe.map(defineMap('hot')).get('one'))?.value).toBe('after the snapshot')
-  const cold = await gather(troupe.map(defineMap('filler')).scan())
-  expect(cold.filter(({ key, value }) => value === `${key.slice(1)} `.padEnd(2000, '.'))).toHaveLength(2000)
-  expect(await expectAll(troupe, THIRD)).toBe(450)
-})
+test.each(named(THIRD, FIFTH))(
+  'snapshots of version %s open with all their data, also with that in cold blocks',
+  async (_, release) => {
+    unpack(release, 'snapped')
+    const troupe = await started(release, { dataDir: directory })
+    expect((await troupe.map(defineMap('hot')).get('one'))?.value).toBe('after the snapshot')
+    const cold = await gather(troupe.map(defineMap('filler')).scan())
+    expect(cold.filter(({ key, value }) => value === `${key.slice(1)} `.padEnd(2000, '.'))).toHaveLength(2000)
+    expect(await expectAll(troupe, release)).toBe(450)
+  },
+)
 
 test.each(RELEASES)(
   'the data directories of three nodes of version %s open with all their data, also at other addresses',
   async (_, release) => {
-    unpack(release, 'three.br')
+    unpack(release, 'three')
     const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
     const nodes = addresses.map((listen, at) =>
       started(release, { dataDir: join(directory, `n${at + 1}`), cluster: 'kept', listen, join: addresses }),
@@ -167,7 +165,7 @@ test.each(RELEASES)(
 )
 
 test.each(RELEASES.slice(2))('a backup of version %s is restored with all its data', async (_, release) => {
-  unpack(release, 'backup.br')
+  unpack(release, 'backup')
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`
   opened.push(await open({ engine: 'inline', listen }))
   const restored = await command(['restore', join(directory, 'three.backup')], { TROUPE_CONNECT: listen })
@@ -176,14 +174,41 @@ test.each(RELEASES.slice(2))('a backup of version %s is restored with all its da
   expect(await expectAll(troupe, release)).toBe(450)
 })
 
-test.skipIf(Postgres.programs() === undefined)(
-  'the tables of version 0.3.0 in PostgreSQL open with all their data (skipped without it)',
-  async () => {
-    const release = { ...THIRD, writtenAt: '2026-12-31T23:30Z', later: [expectEntitiesAndFlow, expectDataOfThird] }
+test('the exports of version 0.5.0 are imported with all their data', async () => {
+  unpack(FIFTH, 'export')
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`
+  const troupe = await started(FIFTH, { listen })
+  const files = { users: 'map', sessions: 'map', mails: 'queue', broken: 'queue', orders: 'topic' }
+  const imports = [
+    ...Object.entries(files).map(([name, kind]) => [kind, name, join(directory, `${name}.jsonl`)]),
+    ['map', 'stock', join(directory, 'stock.csv'), '--typed', 'value'],
+  ]
+  for (const words of imports)
+    expect(await command(['import', ...words], { TROUPE_CONNECT: listen })).toMatchObject({ code: 0 })
+  // An imported dead letter is a new message.
+  for await (const message of troupe.queue(defineQueue('broken')).receive()) {
+    await message.reject(new Error('as it is'))
+    break
+  }
+  expect({ users: await usersDigestOf(troupe), messages: await messagesDigestOf(troupe, 8) }).toEqual(PINNED)
+  const sessions = await gather(troupe.map(defineMap('sessions')).scan())
+  expect([sessions.length, sessions.filter(({ ttl }) => ttl !== undefined).length]).toEqual([30, 20])
+  expect(await troupe.map(defineMap<number>('stock')).increment('tea')).toMatchObject({ value: 211 })
+})
+
+const IN_TABLES = [expectEntitiesAndFlow, expectDataOfThird]
+const TABLES = named(
+  { ...THIRD, writtenAt: '2026-12-31T23:30Z', later: IN_TABLES },
+  { ...FIFTH, later: [...IN_TABLES, expectDataOfFourth, expectDataOfFifth] },
+)
+
+test.skipIf(Postgres.programs() === undefined).each(TABLES)(
+  'the tables of version %s in PostgreSQL open with all their data (skipped without it)',
+  async (_, release) => {
     const server = await Postgres.start()
     onTestFinished(() => server.end())
     const now = Date.now()
-    unpack(release, 'postgres.br')
+    unpack(release, 'postgres')
     const shift = Date.now() - now
     await server.runFile(readFileSync(join(directory, 'dump.sql'), 'utf8'))
     // Set the server's clock to the time of the archive too.
