@@ -16,7 +16,7 @@ export default {
         'bench/**/*.{ts,mjs}',
         'examples/**/*.{ts,mjs}',
         'scripts/*.mjs',
-        'scripts/{examples/run,lint/*,picture/*,released/types,test/reporter}.mjs',
+        'scripts/{examples/run,lint/*,picture/*,test/reporter}.mjs',
         'console/{main.tsx,vite.config.ts}',
       ],
       project: [

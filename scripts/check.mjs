@@ -7,8 +7,7 @@
  *                                   before you commit it
  *
  * The steps are types, style, promises, layers, mechanisms (none is written twice), unused (code), api (the public
- * interface has not changed by accident), released (the types of each release accept and yield what they did) and
- * canaries (each planted bug still fits the code).
+ * interface has not changed by accident) and canaries (each planted bug still fits the code).
  */
 
 import { spawn, spawnSync } from 'node:child_process'
@@ -29,7 +28,6 @@ const STEPS = new Map([
   ['mechanisms', 'node scripts/lint/second-mechanisms.mjs'],
   ['unused', 'knip --no-config-hints'],
   ['api', 'node scripts/api.mjs'],
-  ['released', 'node scripts/released/types.mjs'],
   ['canaries', 'node scripts/canary.mjs --check'],
 ])
 

@@ -3,7 +3,7 @@
  * other load. Most rows run a test at a large size, which the test reads with `sizeOf` of test/campaign.ts.
  */
 
-import { RELEASES } from '../released/releases.mjs'
+import { LAST_RELEASE } from '../released/releases.mjs'
 
 /**
  * @typedef {object} TestCampaign runs tests once
@@ -40,7 +40,7 @@ export const OPTIONS = {
   from: {
     value: 'COMMIT,…',
     means: 'one run for each version with which the nodes begin; each is built once',
-    default: Object.values(RELEASES).join(),
+    default: LAST_RELEASE,
   },
   history: { value: 'FILE', means: 'writes all calls to this file; scripts/porcupine/README.md has its format' },
   jaeger: {

@@ -12,6 +12,9 @@ export const RELEASES = /** @type {const} */ ({
   '0.5.0': 'b8cfff8',
 })
 
+/** The release whose programs keep working, and from which a cluster rolls on. */
+export const LAST_RELEASE = RELEASES['0.5.0']
+
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
 /**

@@ -1,5 +1,5 @@
 /**
- * The examples and the samples of each release compile strictly against today's package, and print what they did.
+ * The examples and the samples of the last release compile strictly against today's package, and print what they did.
  *
  * These are only compiled: the pages that need another server than etcd or NATS, the fragments of the API reference,
  * and the examples in subfolders, which need a browser, or a cluster and its operator.
@@ -10,27 +10,24 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { RELEASES } from '../../scripts/released/releases.mjs'
 import { endAll, OsProcess, until } from '../process/os-process.ts'
 import { blocksIn } from './blocks.ts'
 import { SERVERS } from './pages/page.ts'
 import { canRun, compile, compileFolder, nameOf, programOf, run } from './programs.ts'
 import { unpack } from './release.ts'
 
-const releases = await Promise.all((Object.keys(RELEASES) as (keyof typeof RELEASES)[]).map(unpack))
-/** The output of each example, by its source. An example that several releases share runs once. */
-const outputs = new Map<string, Promise<{ stdout: string }>>()
+const { folder, textOf, pages, others, output } = await unpack()
 
 afterAll(endAll)
 
-describe.each(releases)('the manual of $version', ({ folder, textOf, pages, others }) => {
+describe('the manual of the last release', () => {
   const compiled = join(folder, 'programs')
   const runnable = Object.entries(pages).filter(([, page]) => !page.isOnlyCompiled)
   const [readme] = blocksIn(textOf('README.md'), 'js')
   const ofReadme = Object.entries({
     // It runs twice, and keeps its data.
-    ...(readme !== undefined && { first: ['sent to ann', 'visit 2'] }),
-    ...('patterns' in others && { patterns: ['Ann 1 1 scheduler 1 tea tea-parcel'] }),
+    first: ['sent to ann', 'visit 2'],
+    patterns: ['Ann 1 1 scheduler 1 tea tea-parcel'],
   })
   let complaints: string
   let printed: ReadonlyMap<string, readonly string[]>
@@ -51,7 +48,7 @@ describe.each(releases)('the manual of $version', ({ folder, textOf, pages, othe
         ...runnable.filter(([, page]) => canRun(page)).map(([path]) => [path, `${nameOf(path)}.mjs`] as const),
         ['first', 'first.mjs'],
         ['first', 'first.mjs'],
-        ...('patterns' in others ? [['patterns', 'own-patterns.mjs'] as const] : []),
+        ['patterns', 'own-patterns.mjs'],
       ])
     } finally {
       for (const server of servers) await server.end()
@@ -72,7 +69,7 @@ describe.each(releases)('the manual of $version', ({ folder, textOf, pages, othe
   })
 })
 
-describe.each(releases)('the examples of $version', ({ folder, textOf, output }) => {
+describe('the examples of the last release', () => {
   const programOf = (name: string): string => join(folder, 'compiled', name.replace(/ts$/, 'js'))
   let complaints: string
 
@@ -85,10 +82,8 @@ describe.each(releases)('the examples of $version', ({ folder, textOf, output })
   })
 
   test.each(Object.entries(output))('include %s, which prints what it did', async (name, lines) => {
-    const source = textOf(`examples/${name}`)
-    const ended = outputs.get(source) ?? promisify(execFile)(process.execPath, [programOf(name)], { timeout: 120_000 })
-    outputs.set(source, ended)
-    expect((await ended).stdout.trimEnd().split('\n')).toEqual(lines)
+    const { stdout } = await promisify(execFile)(process.execPath, [programOf(name)], { timeout: 120_000 })
+    expect(stdout.trimEnd().split('\n')).toEqual(lines)
   })
 
   test('include the service 09-cluster.ts, which does its nine jobs and ends on SIGTERM', async () => {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { parse } from 'yaml'
-import { filesOf, RELEASES } from '../../../scripts/released/releases.mjs'
+import { filesOf, LAST_RELEASE } from '../../../scripts/released/releases.mjs'
 import { hasEtcd } from '../../adapter/etcd-server.ts'
 import { blocks } from '../../guide/blocks.ts'
 import { endAll, until } from '../../process/os-process.ts'
@@ -74,14 +74,14 @@ describe.skipIf(!hasPrograms)('the chart on an API server of Kubernetes', () => 
       .toMatchObject({ status: { expectedPods: 3, desiredHealthy: 2 } })
   })
 
-  test('a release of version 0.4.0 can be upgraded, also with only the values that it had', async () => {
+  test('an installation of the last release can be upgraded, also with only the values that it had', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'troupe-chart-'))
     onTestFinished(() => rmSync(folder, { recursive: true }))
-    for (const [name, text] of filesOf(RELEASES['0.4.0'], ['examples/deploy/chart'])) {
+    for (const [name, text] of filesOf(LAST_RELEASE, ['deploy/chart'])) {
       mkdirSync(dirname(join(folder, name)), { recursive: true })
       writeFileSync(join(folder, name), text)
     }
-    await install('released', ['tls.secretName=tls'], [], join(folder, 'examples/deploy/chart'))
+    await install('released', ['tls.secretName=tls'], [], join(folder, 'deploy/chart'))
     await install('released', ['podLabels.team=sales,tls.trustBundle=trust'], ['--reuse-values'])
     expect(await plane.call(setOf('released'))).toMatchObject({
       spec: { replicas: 3, template: { metadata: { labels: { team: 'sales' } } } },
