@@ -64,11 +64,12 @@ export async function serveFrom(dist, system, site, { profileDirectory, environm
 /**
  * @param {URL} dist
  * @param {string[]} addresses
+ * @param {{ secret?: string }} [options]
  */
-export async function connectFrom(dist, addresses) {
+export async function connectFrom(dist, addresses, options) {
   /** @type {typeof import('../../src/entry/index.ts')} */
   const api = await import(new URL('index.js', dist).href)
-  const troupe = await eventually(() => api.open({ connect: addresses }), 20_000)
+  const troupe = await eventually(() => api.open({ ...options, connect: addresses }), 20_000)
   await eventually(() => troupe.map(api.defineMap('ready')).set('ready', true), 20_000)
   return runsOf(troupe, api)
 }

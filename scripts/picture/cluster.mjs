@@ -23,7 +23,6 @@ export function findBrowser() {
 export async function withCluster(use) {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-picture-'))
   const dev = spawn(process.execPath, [MAIN, 'dev', '--json', '--data-dir', directory], {
-    env: { ...process.env, HOME: directory },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const ended = once(dev, 'exit')

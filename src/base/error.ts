@@ -135,7 +135,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   INSECURE: failed(
     false,
-    'Other machines can reach the address, and neither a `secret` nor a certificate keeps strangers out. Set a `secret` of at least 32 bytes, or listen on 127.0.0.1.',
+    'Nothing keeps strangers away from the address. Set a `secret` of at least 32 bytes, or listen on 127.0.0.1 as a user with a home folder.',
   ),
   UNAUTHENTICATED: failed(
     false,

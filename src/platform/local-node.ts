@@ -4,6 +4,7 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Settings } from '../api/runtime/options.ts'
 import { required } from '../base/assert.ts'
 import type { Millis } from '../base/time.ts'
+import type { Level } from '../native/format/command/level.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
 import { tellDataPlace } from './disk/data-place.ts'
 import type { Invitation } from './disk/directory-lock.ts'
@@ -86,14 +87,14 @@ export class LocalNode {
   }
 
   /** Connects to another node of the cluster, as a client does. */
-  async connectOther(address: string): Promise<Channel> {
+  async connectOther(address: string, level: Level): Promise<Channel> {
     const { signal } = this.#closing
     signal.throwIfAborted()
     this.#credentials ??= CredentialFiles.load(this.#settings).catch((error: unknown) => {
       this.#credentials = undefined
       throw error
     })
-    const options = { credentials: await this.#credentials, cluster: this.#settings.cluster ?? '', signal }
+    const options = { credentials: await this.#credentials, cluster: this.#settings.cluster ?? '', level, signal }
     return (await connectChannel(address, options)).channel
   }
 

@@ -9,8 +9,8 @@ import type { Millis } from '../base/time.ts'
 import type { SpanExchange } from '../contract/contract.ts'
 import { combineDrivers } from '../contract/middleware/combined.ts'
 import { type NativeDriver, nativeDriver } from '../native/client/native.ts'
+import type { Connect } from '../native/client/route/links.ts'
 import { isDiskFull } from '../native/engine/host/disk-error.ts'
-import type { Channel } from '../native/format/wire/channel.ts'
 import { endDeadLeases, LeaseFile } from './disk/lease-notes.ts'
 import { openNoteFile } from './disk/note-file.ts'
 import { exitCodeOf } from './engine/engine.ts'
@@ -65,11 +65,11 @@ function nodeTroupe(parts: NodeParts, settings: Settings, log: ProcessLog, early
   const share = shareOf(settings)
   const leaseNotes = share && new LeaseFile(share.directory)
   const seed = own?.engine.address ?? ''
-  const connect = (address: string): Promise<Channel> =>
-    address === seed ? node.connect() : node.connectOther(address)
+  const connect: Connect = (address, level) => (address === seed ? node.connect() : node.connectOther(address, level))
   const driver = nativeDriver({
     ...ports,
-    connect: (address) => early?.opening.connected.then(() => connect(address)) ?? connect(address),
+    connect: (address, level) =>
+      early?.opening.connected.then(() => connect(address, level)) ?? connect(address, level),
     seeds: [seed],
     direct: false,
     isInProcess: true,

@@ -14,6 +14,8 @@ import type { Driver, FacetDriver } from '../contract/contract.ts'
 import { combineDrivers, withBrokers } from '../contract/middleware/combined.ts'
 import type { CombinedDriver, Drivers } from '../contract/middleware/drivers.ts'
 import { nativeDriver } from '../native/client/native.ts'
+import type { Connect } from '../native/client/route/links.ts'
+import type { Level } from '../native/format/command/level.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
 import { importing } from './actor/thread-task.ts'
 import { FirstContact } from './first-contact.ts'
@@ -198,8 +200,12 @@ function clientStart(settings: Settings, log: ProcessLog, contact: FirstContact)
   let credentials: CredentialFiles | undefined
   let spare: { readonly address: string; readonly channel: Channel } | undefined
   let telemetry: Telemetry | undefined
-  const dial = (address: string): Promise<Connected> =>
-    connectChannel(address, { credentials: required(credentials, 'the credentials'), cluster: settings.cluster ?? '' })
+  const dial = (address: string, level: Level = 0): Promise<Connected> =>
+    connectChannel(address, {
+      credentials: required(credentials, 'the credentials'),
+      cluster: settings.cluster ?? '',
+      level,
+    })
   const release = async (): Promise<void> => {
     credentials?.close()
     spare?.channel.close()
@@ -211,9 +217,9 @@ function clientStart(settings: Settings, log: ProcessLog, contact: FirstContact)
       spare = await contact.firstNode(dial)
     },
     create: (early) => {
-      const connect = async (address: string): Promise<Channel> => {
+      const connect: Connect = async (address, level) => {
         if (early !== undefined) await early.opening.connected
-        if (address !== spare?.address) return (await dial(address)).channel
+        if (address !== spare?.address) return (await dial(address, level)).channel
         const { channel } = spare
         spare = undefined
         return channel
@@ -228,7 +234,7 @@ function clientStart(settings: Settings, log: ProcessLog, contact: FirstContact)
 }
 
 interface ClientParts extends Pick<Start, 'release'> {
-  readonly connect: (address: string) => Promise<Channel>
+  readonly connect: Connect
   readonly counting: ProgramMeters
   readonly telemetry: Telemetry | undefined
 }

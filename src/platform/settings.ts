@@ -44,6 +44,6 @@ export function warnOfSettings(settings: Settings, log: Log): void {
   if (secretsOf(settings).some((secret) => UNUSUAL_SECRET.test(new TextDecoder().decode(secret))))
     warn(
       'SECRET_UNUSUAL',
-      'the secret has quotes, blanks or a comment. Each character counts, and a comment of 32 bytes in its file is accepted as a secret: remove them on all nodes and clients',
+      'the secret has quotes, blanks or a comment. Each character counts: remove them on all nodes and clients',
     )
 }

@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, type LookupFunction, type Socket } from 'node:net'
 import { type ConnectionOptions, createServer, type Server, type TLSSocket } from 'node:tls'
 import { Reader, Writer } from '@platformatic/kafka'
-import { issueCertificate, makeAuthority } from '../../src/tool/cli/command/node/issue-certificate.ts'
+import { issueCertificate, makeAuthority } from '../../src/platform/network/issue-certificate.ts'
 import { framesOf, versionsAnswer } from './fake-kafka.ts'
 
 /** The ways in which a service differs from Apache Kafka. */

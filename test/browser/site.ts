@@ -1,7 +1,6 @@
 /** A cluster of processes that serve the console, and a browser that looks at it. */
 
-import { accessSync, constants, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { ProcessCluster } from '../process/cluster.ts'
@@ -39,39 +38,30 @@ export class Site {
   readonly token: string
   readonly #ports: readonly number[]
   readonly #browser: Browser
-  readonly #home: string
 
-  private constructor(
-    parts: Pick<Site, 'cluster' | 'token'>,
-    ports: readonly number[],
-    browser: Browser,
-    home: string,
-  ) {
+  private constructor(parts: Pick<Site, 'cluster' | 'token'>, ports: readonly number[], browser: Browser) {
     this.cluster = parts.cluster
     this.token = parts.token
     this.#ports = ports
     this.#browser = browser
-    this.#home = home
   }
 
   static async open(size = 3): Promise<Site> {
     const ports = await freePorts(size)
-    // The home directory of the nodes, in which they keep the key of their tokens.
-    const home = mkdtempSync(join(tmpdir(), 'troupe-home-'))
     const [browser, cluster] = await Promise.all([
       launchBrowser(),
       ProcessCluster.start({
         size,
-        environmentOf: (name) => ({ HOME: home, TROUPE_HTTP: `127.0.0.1:${ports[Number(name.slice(1)) - 1]}` }),
+        environmentOf: (name) => ({ TROUPE_HTTP: `127.0.0.1:${ports[Number(name.slice(1)) - 1]}` }),
       }),
     ])
-    const { stdout } = await troupe(['token'], { HOME: home })
-    return new Site({ cluster, token: stdout.trim() }, ports, browser, home)
+    const { stdout } = await troupe(['token'])
+    return new Site({ cluster, token: stdout.trim() }, ports, browser)
   }
 
   /** Makes a token with only these grants. */
   async tokenWith(...grants: readonly string[]): Promise<string> {
-    const { stdout } = await troupe(['token', ...grants.flatMap((grant) => ['--grant', grant])], { HOME: this.#home })
+    const { stdout } = await troupe(['token', ...grants.flatMap((grant) => ['--grant', grant])])
     return stdout.trim()
   }
 
@@ -92,7 +82,6 @@ export class Site {
   async close(): Promise<void> {
     await this.#browser.close()
     await this.cluster.close()
-    rmSync(this.#home, { recursive: true, force: true })
   }
 }
 

@@ -164,6 +164,18 @@ test('Deno gets a refusal that names it for a node, and runs the program as a cl
   expect(await project.runProgram(command('deno'))).toMatchObject(PRINTED)
 })
 
+test.each([
+  ['deno', 'troupe'],
+  ['bun', 'bun --bun troupe'],
+] as const)('with a secret, a client under %s connects to the node of `%s start`', async (runtime, troupe) => {
+  const project = await Project.with(runtime)
+  Object.assign(project.environment, { DENO_DIR: join(project.folder, 'deno'), TROUPE_SECRET: 's'.repeat(32) })
+  const [port] = await freePorts(1)
+  await project.start(`${troupe} start --listen 127.0.0.1:${port}`).says('listens on')
+  project.write('app.mjs', PROGRAM.replace("dataDir: './data'", `connect: ['127.0.0.1:${port}']`))
+  expect(await project.runProgram(command(runtime))).toMatchObject(PRINTED)
+})
+
 test('Bun runs the program, an actor, and a second open of the directory', async () => {
   const project = await Project.with('bun')
   expect(await project.runProgram(command('bun'))).toMatchObject(PRINTED)

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../src/base/random.ts'
-import { LEVEL, LEVEL_0_2 } from '../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_2, LEVEL_0_5, LEVEL_0_6 } from '../../src/native/format/command/level.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'
 import { BULKY, SLACK_MS } from '../adapter/conform.ts'
@@ -36,11 +36,15 @@ function importEarlier<Module>(...paths: readonly string[]): Promise<Module> {
 }
 
 /** Starts three nodes of the earlier version. Also returns a function that restarts one, as a service manager would. */
-async function startEarlier(stage: Stage): Promise<[ProcessCluster, Restart]> {
+async function startEarlier(stage: Stage, client: { secret?: string } = {}): Promise<[ProcessCluster, Restart]> {
   // The earlier version refuses environment variables that it does not know.
   vi.stubEnv('TROUPE_LOG_LEVEL', undefined)
   const programs = new Map<string, string>()
-  const cluster = await stage.cluster({ programOf: (name) => programs.get(name) ?? PROGRAMS.earlier })
+  const cluster = await stage.cluster({
+    client,
+    environmentOf: () => (client.secret === undefined ? {} : { TROUPE_SECRET: client.secret }),
+    programOf: (name) => programs.get(name) ?? PROGRAMS.earlier,
+  })
   const restart: Restart = async (name, version) => {
     expect(await cluster.process(name).end('SIGTERM')).toMatchObject({ code: 0 })
     programs.set(name, PROGRAMS[version])
@@ -50,34 +54,42 @@ async function startEarlier(stage: Stage): Promise<[ProcessCluster, Restart]> {
   return [cluster, restart]
 }
 
-test(
-  'three nodes can be upgraded one by one under load, and downgraded until all have the new version, without a lost write or a failed call',
-  staged(async (stage) => {
-    const [cluster, restart] = await startEarlier(stage)
-    const { open } = await importEarlier<typeof import('../../src/entry/index.ts')>('entry/index.js', 'index.js')
-    await using earlier = await open({ connect: cluster.addresses })
-    const client = await cluster.client()
-    const half = { workers: FULL_LOAD.workers / 2, writesPerSecond: FULL_LOAD.writesPerSecond / 2 }
-    const loads = [stage.load(client, half), stage.load(earlier, half)]
-    const [first = '', second = '', third = ''] = cluster.names
-    const { level: before } = await cluster.healthy()
+for (const [kind, options] of Object.entries({ 'no secret': {}, 'a secret': { secret: randomUUID() } }))
+  test(
+    `three nodes with ${kind} can be upgraded one by one under load, and downgraded until all have the new version, without a lost write or a failed call`,
+    staged(async (stage) => {
+      const [cluster, restart] = await startEarlier(stage, options)
+      const { open } = await importEarlier<typeof import('../../src/entry/index.ts')>('entry/index.js', 'index.js')
+      await using earlier = await open({ ...options, connect: cluster.addresses })
+      const client = await cluster.client()
+      const half = { workers: FULL_LOAD.workers / 2, writesPerSecond: FULL_LOAD.writesPerSecond / 2 }
+      const loads = [stage.load(client, half), stage.load(earlier, half)]
+      const [first = '', second = '', third = ''] = cluster.names
+      const { level: before } = await cluster.healthy()
 
-    for (const name of [first, second]) await restart(name, 'this')
-    for (const name of [first, second]) await restart(name, 'earlier')
-    for (const name of [first, second]) await restart(name, 'this')
-    expect(await cluster.healthy()).toMatchObject({ level: before })
-    await restart(third, 'this')
-    await until(async () => (await cluster.healthy()).level === LEVEL)
+      for (const name of [first, second]) await restart(name, 'this')
+      for (const name of [first, second]) await restart(name, 'earlier')
+      for (const name of [first, second]) await restart(name, 'this')
+      expect(await cluster.healthy()).toMatchObject({ level: before })
+      // Level 7 refuses the clients of earlier versions.
+      const isRefused = (before ?? 1) < LEVEL_0_6
+      if (isRefused) await loads[1]?.stop()
+      await restart(third, 'this')
+      await until(async () => (await cluster.healthy()).level === LEVEL)
 
-    // Stop both loads first: the check of one would delay the calls of the other.
-    await Promise.all(loads.map((load) => load.stop()))
-    for (const load of loads)
-      expect(await stage.finish(load, client, { ...half, longestWriteMs: 1500 })).toEqual({ failed: [], unknown: 0 })
-    // A version with the same level can still return.
-    const outcome = await restart(first, 'earlier').then(() => 'has returned', String)
-    expect(outcome).toContain(before === LEVEL ? 'has returned' : 'VERSION_SKEW')
-  }),
-)
+      // Stop both loads first: the check of one would delay the calls of the other.
+      await Promise.all(loads.map((load) => load.stop()))
+      for (const load of loads)
+        expect(await stage.finish(load, client, { ...half, longestWriteMs: 1500 })).toEqual({ failed: [], unknown: 0 })
+      const message = expect.stringContaining('upgrade it to Troupe 0.6.0')
+      if (isRefused) await expect(open({ ...options, connect: cluster.addresses })).rejects.toMatchObject({ message })
+      if (before === LEVEL_0_5)
+        await expect(earlier.cluster.status({ timeout: 1000 })).rejects.toMatchObject({ cause: { message } })
+      // A version with the same level can still return.
+      const outcome = await restart(first, 'earlier').then(() => 'has returned', String)
+      expect(outcome).toContain(before === LEVEL ? 'has returned' : 'VERSION_SKEW')
+    }),
+  )
 
 test(
   'a cluster with nodes of both versions passes the conformance suite of the earlier version',

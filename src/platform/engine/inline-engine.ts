@@ -18,6 +18,7 @@ import type { NodeSettings } from '../../native/engine/cluster/node/shared/setti
 import { DEFAULT_COMPACTION, MEMORY_COMPACTION } from '../../native/engine/host/snapshot-policy.ts'
 import { MACHINE_LIMITS } from '../../native/engine/machine/table/limits.ts'
 import { DEFAULT_LIMITS, DEFAULT_TIMING } from '../../native/engine/protocol/raft/config.ts'
+import type { Level } from '../../native/format/command/level.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import { directChannels } from '../../native/format/wire/direct-channel.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
@@ -34,6 +35,7 @@ import { MeteredNetwork } from '../network/metered-network.ts'
 import { advertisedAddress } from '../network/own-address.ts'
 import { SplitNetwork } from '../network/split-network.ts'
 import { TcpNetwork } from '../network/tcp-network.ts'
+import { userKey } from '../network/user-key.ts'
 import { measureThread } from '../otel/thread-meters.ts'
 import { RealClock, RealScheduler } from '../system/clock.ts'
 import { EagerScheduler } from '../system/eager-scheduler.ts'
@@ -69,7 +71,8 @@ type Warn = (module: string, code: string, message: string) => void
  * @param ownsProcess whether this process runs nothing else: then the engine uses less memory
  *
  * Rejects, and leaves nothing open, with `ADDRESS_IN_USE`, `ADDRESS_INVALID`, `DIRECTORY_IN_USE`, `DIRECTORY_UNUSABLE`,
- * `WRONG_CLUSTER`, `DATA_DAMAGED`, `VERSION_SKEW`, `DISK_FAILED`, or `INVALID_ARGUMENT` for certificates and secrets.
+ * `WRONG_CLUSTER`, `DATA_DAMAGED`, `VERSION_SKEW`, `DISK_FAILED`, `INSECURE`, or `INVALID_ARGUMENT` for certificates and
+ * secrets.
  */
 export async function startInlineEngine(
   settings: EngineSettings,
@@ -79,6 +82,8 @@ export async function startInlineEngine(
   const warn: Warn = (module, code, message) => log.add({ level: 'warn', module, code, message })
   const advertise = advertisedAddress(settings)
   const credentials = await CredentialFiles.load(settings, log)
+  // Without its key, the node could admit nobody.
+  if (settings.listen !== undefined && credentials.secrets.length === 0 && credentials.tls === undefined) userKey()
   const backups = await loadBackups(settings, log).catch((error: unknown) => {
     credentials.close()
     throw error
@@ -208,6 +213,7 @@ export class InlineEngine implements Engine {
       workedMs: workClock(storage),
       ranMs,
       unanswered: () => network.unanswered,
+      sawLevel: (level: Level) => network.sawLevel(level),
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,
     }

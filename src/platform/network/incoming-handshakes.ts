@@ -6,7 +6,8 @@ import type { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Handshake } from '../../native/format/wire/handshake.ts'
 import { checkCertificate } from './certificate.ts'
-import { type HandshakeLimits, type HandshakeResult, type Identify, shakeHands } from './handshake.ts'
+import type { HandshakeLimits, HandshakeResult, Identify } from './handshake.ts'
+import { openConnection } from './privacy.ts'
 import type { Tls } from './tls.ts'
 
 export interface ReceptionPorts {
@@ -54,16 +55,17 @@ export class IncomingHandshakes {
 
   #shakeHands(accepted: Socket, socket: Socket, identify?: Identify): void {
     const { remoteAddress = 'an unknown address' } = accepted
-    shakeHands(socket, this.#ports.handshake(identify), this.#ports.limits.handshake, (result) => {
+    openConnection(socket, this.#ports.handshake(identify), this.#ports.limits.handshake, (opened, result) => {
       if (!this.#sockets.delete(accepted)) return
       if (result.type === 'refused') this.#report(remoteAddress, result.error)
-      this.#ports.done(socket, result)
+      this.#ports.done(opened, result)
     })
   }
 
   #report(from: string, error: TroupeError): void {
     const now = performance.now()
-    if (error.code !== 'UNAUTHENTICATED' || now < this.#reportedAt + REPORT_MS) return
+    const isStranger = error.code === 'UNAUTHENTICATED' || error.details.level !== undefined
+    if (!isStranger || now < this.#reportedAt + REPORT_MS) return
     this.#reportedAt = now
     this.#ports.refused(from, error)
   }

@@ -10,7 +10,8 @@ import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Handshake } from '../../native/format/wire/handshake.ts'
 import { checkCertificate } from './certificate.ts'
-import { type HandshakeLimits, type HandshakeResult, hangUp, type Identify, shakeHands } from './handshake.ts'
+import { type HandshakeLimits, type HandshakeResult, hangUp, type Identify } from './handshake.ts'
+import { openConnection } from './privacy.ts'
 import type { Tls } from './tls.ts'
 
 /** How long an attempt to connect runs alone before another one starts beside it. */
@@ -60,7 +61,7 @@ export class ParallelDial {
     this.#attempts.add(socket)
     const left = { ...limits, timeoutMs: limits.timeoutMs - this.#elapsedMs }
     const handshake = this.#ports.handshake(tls && identify)
-    shakeHands(socket, handshake, left, (result) => this.#ended(socket, result))
+    openConnection(socket, handshake, left, (opened, result) => this.#ended(socket, opened, result))
     // The network works again, so end the other attempts: a busy node need not answer them, too.
     socket.once('connect', () => this.#keep(socket))
   }
@@ -75,8 +76,8 @@ export class ParallelDial {
     }
   }
 
-  #ended(socket: Socket, result: HandshakeResult): void {
-    if (!this.#attempts.delete(socket)) {
+  #ended(attempt: Socket, socket: Socket, result: HandshakeResult): void {
+    if (!this.#attempts.delete(attempt)) {
       if (result.type === 'accepted') hangUp(socket)
       return
     }

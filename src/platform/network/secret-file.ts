@@ -8,6 +8,8 @@ import { messageOf, TroupeError } from '../../base/error.ts'
 import { decodeText, markedEncoding } from '../../base/value/encoding.ts'
 
 const MOST_SECRETS = 2
+/** A `#` that begins a word, or the mark of another language's comment before words. Base64 can begin with `//`. */
+const COMMENT = /(^|\s)#|^\s*(;|\/[/*]|--|<!--|::|rem\s).*\s\S/i
 
 /** Rejects with `INVALID_ARGUMENT`, which names the file and never shows a secret. */
 export async function readSecretFile(path: string): Promise<readonly Uint8Array[]> {
@@ -30,30 +32,35 @@ export function secretsOf({ secret, secretFile }: Pick<Settings, 'secret' | 'sec
 }
 
 function secretsIn(file: Buffer, path: string): readonly Uint8Array[] {
-  const plain = linesOf(file.toString())
   const isWide = file.length > 1 && [0, 1].some((odd) => file.every((byte, at) => at % 2 === odd || byte === 0))
-  if (markedEncoding(file) === undefined && !isWide) return checked(plain, path)
-  const secrets = checked(linesOf(decodeText(file, `the \`secretFile\` ${path}`)), path)
+  if (markedEncoding(file) === undefined && !isWide) return checked(file.toString(), path)
+  const secrets = checked(decodeText(file, `the \`secretFile\` ${path}`), path)
   // Version 0.2.0 takes a byte order mark for a part of the secret. During an upgrade, its nodes must be accepted.
+  const plain = linesOf(file.toString())
   const wasValid = plain.every(({ length }) => length >= LEAST_SECRET_BYTES)
   return wasValid ? [...secrets, ...plain].slice(0, MOST_SECRETS) : secrets
 }
 
 function linesOf(text: string): readonly Uint8Array[] {
-  return text.split(/\r?\n/).flatMap((line) => {
-    const bytes = new TextEncoder().encode(line)
-    // Earlier versions take each long line for a secret, even one that looks like a comment.
-    return bytes.length < LEAST_SECRET_BYTES && /^[ \t]*(#|$)/.test(line) ? [] : [bytes]
-  })
+  return text.split(/\r?\n/).flatMap((line) => (/^[ \t]*$/.test(line) ? [] : [new TextEncoder().encode(line)]))
 }
 
-function checked(secrets: readonly Uint8Array[], path: string): readonly Uint8Array[] {
+function checked(text: string, path: string): readonly Uint8Array[] {
+  const comment = text.split('\n').findIndex((line) => COMMENT.test(line))
+  if (comment >= 0) {
+    throw new TroupeError(
+      'INVALID_ARGUMENT',
+      `\`secretFile\` must contain only secrets, and line ${comment + 1} of ${path} has a comment: remove it. ` +
+        'If it is a part of the secret, give the secret in `secret` (TROUPE_SECRET) instead',
+    )
+  }
+  const secrets = linesOf(text)
   const isRight = secrets.length > 0 && secrets.length <= MOST_SECRETS
   if (isRight && secrets.every(({ length }) => length >= LEAST_SECRET_BYTES)) return secrets
   const given = secrets.map(({ length }) => `${length} bytes`).join(', ') || 'no lines'
   throw new TroupeError(
     'INVALID_ARGUMENT',
-    `\`secretFile\` must be a file with one or two lines of at least ${LEAST_SECRET_BYTES} bytes, and ${path} has ${given}: remove comments and other lines`,
+    `\`secretFile\` must be a file with one or two lines of at least ${LEAST_SECRET_BYTES} bytes, and ${path} has ${given}: remove the other lines`,
   )
 }
 

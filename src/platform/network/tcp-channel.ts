@@ -7,8 +7,9 @@ import { malformed, putWord, wordAt } from '../../base/binary/bytes.ts'
 import { CHECKED_HEADER_BYTES, FRAME_HEADER_BYTES, FrameReader, writeFrameHeader } from '../../base/binary/frame.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import type { Level } from '../../native/format/command/level.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
-import { FEATURE, Handshake, type Party } from '../../native/format/wire/handshake.ts'
+import { FEATURE, Handshake, isPrivate, type Party } from '../../native/format/wire/handshake.ts'
 import { checksumOf } from '../system/checksum.ts'
 import type { InputObserver } from '../system/eager-scheduler.ts'
 import type { BufferReclaimer } from './buffer-reclaimer.ts'
@@ -17,6 +18,7 @@ import { type Credentials, NO_CREDENTIALS } from './credentials.ts'
 import { emitChunksDirectly, writeDirectly } from './direct-socket.ts'
 import { HANDSHAKE_LIMITS, hangUp, plainBytes, systemCrypto } from './handshake.ts'
 import { ParallelDial } from './parallel-dial.ts'
+import { privacyOf } from './privacy.ts'
 import { readInTurns } from './socket-turns.ts'
 
 /** The longest frame that an authenticated peer may send. */
@@ -103,7 +105,9 @@ export class TcpChannel implements Channel, BufferedClient {
     this.#budgetBytes = budgetBytes
     const hasCheckedLengths = (features & FEATURE.checkedLengths) !== 0
     this.#lengthBytes = hasCheckedLengths ? CHECKED_HEADER_BYTES : FRAME_HEADER_BYTES
-    this.#checksumBytes = (features & FEATURE.checksums) === 0 ? 0 : CHECKSUM_BYTES
+    // TLS finds damage itself, but earlier versions expect checksums inside it.
+    const isGuarded = this.#isEncrypted && isPrivate({ features })
+    this.#checksumBytes = isGuarded || (features & FEATURE.checksums) === 0 ? 0 : CHECKSUM_BYTES
     this.#reader = new FrameReader(MOST_FRAME_BYTES + this.#checksumBytes, hasCheckedLengths)
     socket.setNoDelay(true)
     socket.setKeepAlive(true, 10_000)
@@ -259,7 +263,9 @@ export class TcpChannel implements Channel, BufferedClient {
   }
 
   #bufferFor(length: number): Uint8Array {
-    if (this.#socket.writableLength > 0 || this.#isEncrypted) return new Uint8Array(length)
+    // Node's pool spares each small frame an allocation outside the heap.
+    if (this.#isEncrypted) return Buffer.allocUnsafe(length)
+    if (this.#socket.writableLength > 0) return new Uint8Array(length)
     // The socket would wrap each part of a plain `Uint8Array` in a `Buffer`.
     this.#outgoing ??= Buffer.alloc(OUTGOING_BYTES)
     return this.#outgoing
@@ -279,6 +285,8 @@ export interface ConnectOptions {
   readonly credentials?: Credentials
   /** The cluster that is expected. Nodes of other clusters are refused. Empty: any cluster. */
   readonly cluster?: string
+  /** The highest level of the cluster that the client has seen. From level 7 on, it refuses nodes of earlier versions. */
+  readonly level?: Level
   /** Cancels the attempt. */
   readonly signal?: AbortSignal
   /** The time for connection and handshake in milliseconds; default 5,000. */
@@ -304,8 +312,9 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
     const { secrets } = credentials
     const [secret, formerSecret] = secrets
     const self = { role: 'client', cluster, node: '', generation: 0, address: '', secret, formerSecret } as const
+    const privacy = privacyOf(credentials, options.level ?? 0)
     const dialling = new ParallelDial(address, {
-      handshake: (identify) => new Handshake('dialer', { ...self, identify }, systemCrypto),
+      handshake: (identify) => new Handshake('dialer', { ...self, privacy, identify }, systemCrypto),
       tls: credentials.tls,
       limits: { ...HANDSHAKE_LIMITS, timeoutMs },
       done: (socket, result) => {

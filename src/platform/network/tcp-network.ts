@@ -2,7 +2,7 @@
 
 import { createServer, type Server, type Socket } from 'node:net'
 import { performance } from 'node:perf_hooks'
-import { clearInterval, setInterval } from 'node:timers'
+import { clearInterval, setImmediate, setInterval } from 'node:timers'
 import { formatAddress, parseAddress } from '../../api/runtime/address.ts'
 import { required } from '../../base/assert.ts'
 import { TroupeError } from '../../base/error.ts'
@@ -10,19 +10,21 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Network, PeerHandler } from '../../native/engine/host/port.ts'
+import type { Level } from '../../native/format/command/level.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
-import { type Agreement, Handshake, type Party } from '../../native/format/wire/handshake.ts'
+import { type Agreement, Handshake, isPrivate, type Party } from '../../native/format/wire/handshake.ts'
 import { FRAME } from '../../native/format/wire/request.ts'
 import type { NoteLimit } from '../../telemetry/log/limits.ts'
 import type { NodeFacts } from '../../telemetry/node/facts.ts'
 import { ClientBuffers } from './client-buffers.ts'
-import { type Change, type Credentials, NO_CREDENTIALS } from './credentials.ts'
+import { type Credentials, NO_CREDENTIALS } from './credentials.ts'
 import type { Dialer } from './dialer.ts'
 import { Dialers } from './dialers.ts'
 import { type HandshakeResult, hangUp, type Identify, systemCrypto } from './handshake.ts'
 import { IncomingHandshakes } from './incoming-handshakes.ts'
 import { type Bound, bindServers } from './listener.ts'
 import { NETWORK_LIMITS, type NetworkLimits } from './network-limits.ts'
+import { privacyOf } from './privacy.ts'
 import { TcpChannel, type TcpChannelSettings } from './tcp-channel.ts'
 
 export interface TcpNetworkOptions extends Pick<TcpChannelSettings, 'reclaimer' | 'input'> {
@@ -55,8 +57,7 @@ interface PeerConnection {
   readonly channel: TcpChannel
   readonly generation: number
   readonly start: number | undefined
-  /** The secret with which the connection was opened. */
-  readonly secret: Uint8Array | undefined
+  readonly agreement: Agreement
   readonly since: Millis
   /** The traffic at the last check, and the number of checks since something was received. */
   received: number
@@ -92,20 +93,21 @@ export class TcpNetwork implements Network {
   /** The time since which each address has refused this node as a duplicate. */
   readonly #refusedSince = new Map<string, Millis>()
   readonly #incoming: IncomingHandshakes
-  /** The clients, with the secrets with which their connections were opened. */
-  readonly #clients = new Map<TcpChannel, Uint8Array | undefined>()
+  readonly #clients = new Map<TcpChannel, Agreement>()
   readonly #clientBuffers: ClientBuffers
   #peerHandler: PeerHandler | undefined
   #clientHandler: ((channel: Channel) => void) | undefined
   #displaced: (error: TroupeError) => void = () => {}
   #self: Party | undefined
   #silenceTimer: NodeJS.Timeout | undefined
+  /** The highest level of the cluster that this node has seen. */
+  #level: Level = 0
   #closed = false
 
   private constructor(options: TcpNetworkOptions, listener: Bound<Server> | undefined) {
     this.#options = options
     this.#credentials = options.credentials ?? NO_CREDENTIALS
-    this.#credentials.onChange((change) => this.#renew(change))
+    this.#credentials.onChange((isOutdated) => this.#renew(({ secret }) => isOutdated(secret)))
     this.#limits = { ...NETWORK_LIMITS, ...options.limits }
     this.#clientBuffers = new ClientBuffers(this.#limits.clientsBudgetBytes, () => options.reached?.('answers'))
     this.#listener = listener
@@ -213,14 +215,26 @@ export class TcpNetwork implements Network {
   get formerSecret(): NodeFacts['formerSecret'] {
     const [, former] = this.#credentials.secrets
     if (former === undefined) return undefined
-    const nodes = [...this.#peers].flatMap(([node, { secret }]) => (secret === former ? [node] : []))
-    return { nodes, clients: [...this.#clients.values()].filter((secret) => secret === former).length }
+    const nodes = [...this.#peers].flatMap(([node, { agreement }]) => (agreement.secret === former ? [node] : []))
+    return { nodes, clients: [...this.#clients.values()].filter(({ secret }) => secret === former).length }
   }
 
-  /** Closes the connections that do not comply with new credentials. The other sides connect again at once. */
-  #renew(isOutdated: Change): void {
-    for (const { channel, secret } of this.#peers.values()) if (isOutdated(secret)) channel.close()
-    for (const [channel, secret] of this.#clients) if (isOutdated(secret)) channel.close()
+  /** Notes a level of the cluster. From level 7 on, no connection is without privacy. */
+  sawLevel(level: Level): void {
+    if (level <= this.#level) return
+    this.#level = level
+    // The caller is in the middle of a step, and must not hear of closed connections yet.
+    setImmediate(() => this.#renew((agreement) => this.#lacksPrivacy(agreement)))
+  }
+
+  #lacksPrivacy(agreement: Agreement): boolean {
+    return privacyOf(this.#credentials, this.#level)?.isRequired === true && !isPrivate(agreement)
+  }
+
+  /** Closes the connections that do not comply with new rules. The other sides connect again at once. */
+  #renew(isOutdated: (agreement: Agreement) => boolean): void {
+    for (const { channel, agreement } of this.#peers.values()) if (isOutdated(agreement)) channel.close()
+    for (const [channel, agreement] of this.#clients) if (isOutdated(agreement)) channel.close()
   }
 
   #handshake(side: 'dialer' | 'listener', identify: Identify | undefined): Handshake {
@@ -231,6 +245,7 @@ export class TcpNetwork implements Network {
         ...required(this.#self, 'identity of the node'),
         secret,
         formerSecret,
+        privacy: privacyOf(this.#credentials, this.#level),
         identify,
         admit: (peer) => (peer.role === 'client' ? this.#refuseBeyondLimit() : this.#refuseDuplicate(peer)),
       },
@@ -341,26 +356,29 @@ export class TcpNetwork implements Network {
     else this.#acceptPeer(socket, result.agreement)
   }
 
-  /** Whether the credentials have changed during a handshake, so that `#renew` has missed its connection. */
-  #isOutdated(socket: Socket, { secret, preferred }: Agreement): boolean {
+  /** Whether the rules have changed during a handshake, so that `#renew` has missed its connection. */
+  #isOutdated(socket: Socket, agreement: Agreement): boolean {
+    const { secret, preferred } = agreement
     const { secrets, tls } = this.#credentials
-    if (tls?.hasFormerAuthority(socket) === true) return true
+    if (tls?.hasFormerAuthority(socket) === true || this.#lacksPrivacy(agreement)) return true
     return secret !== undefined && (preferred !== secrets[0] || !secrets.includes(secret))
   }
 
   #acceptClient(socket: Socket, agreement: Agreement): void {
-    if (this.#clientHandler === undefined || this.#isOutdated(socket, agreement)) {
+    // Other clients may have taken the last places while TLS began.
+    const isFull = this.#clients.size >= this.#limits.clients
+    if (this.#clientHandler === undefined || isFull || this.#isOutdated(socket, agreement)) {
       hangUp(socket)
       return
     }
-    const { features, secret } = agreement
+    const { features } = agreement
     this.counters.clients++
     const channel = this.#channel(socket, {
       budgetBytes: this.#limits.clientBudgetBytes,
       features,
       buffers: this.#clientBuffers,
     })
-    this.#clients.set(channel, secret)
+    this.#clients.set(channel, agreement)
     socket.once('close', () => this.#clients.delete(channel))
     this.#clientHandler(channel)
   }
@@ -391,7 +409,7 @@ export class TcpNetwork implements Network {
       hangUp(socket)
       return
     }
-    const { peer, features, secret } = agreement
+    const { peer, features } = agreement
     const node = peer.node as NodeId
     const former = this.#peers.get(node)
     const channel = this.#channel(socket, { budgetBytes: this.#limits.peerBudgetBytes, features })
@@ -401,7 +419,7 @@ export class TcpNetwork implements Network {
       channel,
       generation,
       start,
-      secret,
+      agreement,
       since,
       received: 0,
       sent: 0,

@@ -1,4 +1,4 @@
-/** Encrypts the connections of this process. The handshake of Troupe and all frames run inside. */
+/** Encrypts the connections of this process. All frames run inside. */
 
 import { constants } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
@@ -57,11 +57,13 @@ export class Tls {
     return this.#authorities.get(socket) !== this.#authority
   }
 
-  connect({ host, port }: Address): TLSSocket {
+  /** @param raw a connection to encrypt, instead of a new one */
+  connect({ host, port }: Address, raw?: Socket): TLSSocket {
     const socket = connect({
       ...CHECKED_LATER,
       host,
       port,
+      socket: raw,
       secureContext: this.#context,
       checkServerIdentity: () => undefined,
       ...(isIP(host) === 0 ? { servername: host } : {}),

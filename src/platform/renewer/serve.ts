@@ -3,6 +3,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import type { Millis } from '../../base/time.ts'
 import { runDelegation } from '../../native/client/lease/delegation.ts'
+import type { Connect } from '../../native/client/route/links.ts'
 import { Router, type RouterOptions } from '../../native/client/route/router.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import { liveOwner } from '../disk/directory-lock.ts'
@@ -25,7 +26,8 @@ export async function serveAlone({ way, port }: RenewerData): Promise<void> {
   }
   const credentials = await CredentialFiles.load(way)
   const { connect: seeds, cluster = '' } = way
-  const connect = async (address: string) => (await connectChannel(address, { credentials, cluster })).channel
+  const connect: Connect = async (address, level) =>
+    (await connectChannel(address, { credentials, cluster, level })).channel
   serve(port, { connect, seeds, direct: true })
 }
 

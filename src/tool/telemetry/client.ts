@@ -9,7 +9,7 @@ import { profileOf } from '../../contract/convention/profile.ts'
 import { combineDrivers } from '../../contract/middleware/combined.ts'
 import { completeDriver } from '../../contract/middleware/complete.ts'
 import { type NativeDriverOptions, nativeDriver } from '../../native/client/native.ts'
-import type { Channel } from '../../native/format/wire/channel.ts'
+import type { Connect } from '../../native/client/route/links.ts'
 import type { Credentials } from '../../platform/network/credentials.ts'
 import { connectChannel } from '../../platform/network/tcp-channel.ts'
 import { processUsage } from '../../platform/otel/thread-meters.ts'
@@ -45,8 +45,8 @@ export function connectThrough(
   ports: ServerPorts,
   known: Known,
 ): Client {
-  const connect = async (address: string): Promise<Channel> => {
-    if (address !== '') return (await connectChannel(address, { credentials })).channel
+  const connect: Connect = async (address, level) => {
+    if (address !== '') return (await connectChannel(address, { credentials, level })).channel
     const [near, far] = portEnds()
     enginePort.postMessage({ end: far } satisfies ConnectRequest, [far.port])
     return new PortChannel(near)
@@ -62,7 +62,8 @@ export function connectTo(
   ports: ServerPorts,
   known: Known,
 ): Client {
-  const connect = async (address: string) => (await connectChannel(address, { credentials, cluster })).channel
+  const connect: Connect = async (address, level) =>
+    (await connectChannel(address, { credentials, cluster, level })).channel
   return openOwn(ports, { connect, seeds, direct: true }, known)
 }
 

@@ -77,20 +77,27 @@ test.each([`"${SECRET}"`, `${SECRET}\r`, ` ${SECRET}`, `${SECRET} # a comment`])
   },
 )
 
-test('the file of the secret may have blank lines and short comments, and a long comment gets a warning', () => {
+test.each([SECRET, `//${SECRET.replaceAll(' ', '+')}`, `a#${SECRET}`])(
+  'the file of the secret may have blank lines around %j',
+  (secret) => {
+    const secretFile = join(scratch, 'secret')
+    writeFileSync(secretFile, `\ufeff\r\n \r\n${secret}\r\n\r\n`)
+    expect(new TextDecoder().decode(secretOf({ secret: undefined, secretFile }))).toBe(secret)
+  },
+)
+
+test.each([
+  [1, `# staging\n${SECRET}`],
+  [1, `\ufeff#the secret of the cluster in staging\r\n${SECRET}`],
+  [1, `${'#'.repeat(40)}\n${SECRET}`],
+  [1, `${SECRET} # staging`],
+  [3, `${SECRET}\n\n  # the secret of the cluster in staging`],
+  [1, `; the secret of the cluster in staging\n${SECRET}`],
+  [2, `${SECRET}\n// the secret of the cluster in staging`],
+])('a comment in line %i of the file of the secret is refused: %j', (line, text) => {
   const secretFile = join(scratch, 'secret')
-  writeFileSync(secretFile, `\ufeff# staging\r\n \r\n${SECRET}\r\n\r\n`)
-  expect([new TextDecoder().decode(secretOf({ secret: undefined, secretFile })), warningsOf({ secretFile })]).toEqual([
-    SECRET,
-    [],
-  ])
-  for (const text of [
-    `#the secret of the cluster in staging\n${SECRET}`,
-    `${SECRET}\n# the secret of the cluster in staging`,
-  ]) {
-    writeFileSync(secretFile, text)
-    expect(warningsOf({ secretFile })).toEqual(['SECRET_UNUSUAL'])
-  }
+  writeFileSync(secretFile, text)
+  expect(() => warningsOf({ secretFile })).toThrow(`line ${line} of ${secretFile} has a comment: remove it`)
 })
 
 test.each(['Disk #2', 'Disk # 2/b', '$HOME/b', '"b', '“b”'])('the path %s stays whole, and gets a warning', (path) => {

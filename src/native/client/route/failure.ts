@@ -44,12 +44,16 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
     )
   }
   if (!reach.isConnected) {
+    const { lastFailure } = reach
+    const isRefused = isTroupeError(lastFailure, 'UNAUTHENTICATED', 'VERSION_SKEW')
     return new TroupeError(
       'UNREACHABLE',
-      `no node answers at ${reach.addresses.join(', ') || 'any address'}: check that one is running`,
+      isRefused
+        ? lastFailure.message
+        : `no node answers at ${reach.addresses.join(', ') || 'any address'}: check that one is running`,
       {
         details: { addresses: reach.addresses },
-        cause: reach.lastFailure,
+        cause: lastFailure,
       },
     )
   }

@@ -4,6 +4,7 @@ import type { Pauses } from '../../../base/backoff.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import { detached, type Millis } from '../../../base/time.ts'
+import type { Level } from '../../format/command/level.ts'
 import type { Channel } from '../../format/wire/channel.ts'
 import type { Topology } from '../../format/wire/topology.ts'
 import { Link, type LinkPorts } from './link.ts'
@@ -16,8 +17,8 @@ const REMEMBERED_MS: Millis = 300_000
 /** For how many checks of a link a ping may stay without an answer, at most. That is 16 seconds. */
 const MOST_PING_CHECKS = 32
 
-/** Opens a channel to the engine at an address; rejects when nobody answers there. */
-export type Connect = (address: string) => Promise<Channel>
+/** Opens a channel to the engine at an address, or rejects. `level` is the highest one that the driver has seen. */
+export type Connect = (address: string, level: Level) => Promise<Channel>
 
 interface Dial {
   /** The pause before the next attempt to connect. */
@@ -52,6 +53,8 @@ export class Links {
   #isClosed = false
   /** Why the last attempt to connect failed. */
   lastFailure: unknown
+  /** The highest level that any node has named. It stays when another cluster answers. */
+  level: Level = 0
 
   constructor(ports: LinksPorts) {
     this.#ports = ports
@@ -209,7 +212,7 @@ export class Links {
 
   /** A connection serves all callers, so its events must not have the async context of one. */
   #connect(address: string): Promise<Channel> {
-    return detached(this.#ports.scheduler, () => this.#ports.connect(address))
+    return detached(this.#ports.scheduler, () => this.#ports.connect(address, this.level))
   }
 
   #connected(address: string, dial: Dial, channel: Channel): void {

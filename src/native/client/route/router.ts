@@ -473,6 +473,7 @@ export class Router implements LinkHandler, RetryPorts {
     if (topology.epoch !== this.#topology?.epoch) this.#queue.replacing.reset()
     // The level of a cluster only rises, but a node that was away may not know the newest one yet.
     this.sessions.level = Math.max(topology.level, topology.identity === this.identity ? this.sessions.level : 0)
+    this.#links.level = Math.max(topology.level, this.#links.level)
     this.sessions.toldTime(topology.time)
     this.#topology = topology
     const owners = this.routes.adopt(topology)

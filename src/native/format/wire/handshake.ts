@@ -13,13 +13,15 @@
  * While a cluster changes its secret, a side may have two. Then the dialer sends a proof for each, and the listener
  * answers with one for the secret that both have.
  *
- * The handshake neither encrypts nor signs later frames. With certificates, it runs inside TLS, which does both.
+ * The handshake neither encrypts nor signs later frames; TLS does both. With certificates, the handshake runs inside TLS.
+ * With only a secret, TLS follows it (docs/decisions/0131).
  */
 
 import { shown } from '../../../base/argument.ts'
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { type ErrorCode, TroupeError } from '../../../base/error.ts'
 import { isNodeId } from '../../../base/identity.ts'
+import { LEVEL_0_6 } from '../command/level.ts'
 
 /** The versions of the protocol between processes that this code can speak. */
 const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 1 }
@@ -29,9 +31,11 @@ export const FEATURE = {
   checksums: 1,
   /** Each frame's length is sent twice, the second time inverted: a damaged length would make the receiver wait. */
   checkedLengths: 2,
+  /** With a secret, TLS follows the handshake. Without one, the proofs use the key of the user. Since version 0.6.0. */
+  privacy: 4,
 } as const
 
-const ALL_FEATURES = FEATURE.checksums | FEATURE.checkedLengths
+const FRAME_FEATURES = FEATURE.checksums | FEATURE.checkedLengths
 
 export const NONCE_BYTES = 32
 const PROOF_BYTES = 32
@@ -54,6 +58,8 @@ const HELLO = 1
 const PROOF = 2
 const READY = 3
 const REFUSE = 4
+/** No frame has this type: it separates the name of a connection from the proofs. */
+const CONNECTION = 5
 
 export interface VersionRange {
   readonly min: number
@@ -85,8 +91,17 @@ export interface HandshakeSettings extends Party {
   readonly admit?: (peer: Party) => void
   /** Default: 1 to 1. */
   readonly versions?: VersionRange
-  /** Bits of {@link FEATURE}. The connection uses the features that both sides have. Default: all of them. */
+  /** Bits of {@link FEATURE}. The connection uses the features that both sides have. Default: those of frames. */
   readonly features?: number
+  /** Offers `FEATURE.privacy`. Undefined if the connection is private already. */
+  readonly privacy?: Privacy | undefined
+}
+
+export interface Privacy {
+  /** Whether to refuse a side that lacks the feature. */
+  readonly isRequired: boolean
+  /** Returns a key that only the processes of this user know. */
+  userKey(): Uint8Array
 }
 
 export interface HandshakeCrypto {
@@ -105,6 +120,8 @@ export interface Agreement {
   readonly secret: Uint8Array | undefined
   /** The secret that this side preferred when the handshake began. */
   readonly preferred: Uint8Array | undefined
+  /** If TLS must follow: bytes that both sides know, and that no other connection has. */
+  readonly connectionId?: Uint8Array
 }
 
 /** The handshake's state after a frame, and the frame to send now, if any. */
@@ -128,12 +145,15 @@ export class Handshake {
   readonly #own: Hello
   /** The secrets that this side accepts. It prefers the first. */
   readonly #secrets: readonly Uint8Array[]
+  /** The keys of the proofs: the secrets, or else the key of the user. */
+  #keys: readonly Uint8Array[]
   #theirs: Hello | undefined
 
   constructor(side: 'dialer' | 'listener', settings: HandshakeSettings, crypto: HandshakeCrypto) {
     this.side = side
     this.#settings = settings
     this.#secrets = [settings.secret, settings.formerSecret].filter((secret) => secret !== undefined)
+    this.#keys = this.#secrets
     this.#crypto = crypto
     this.#own = writeHello(settings, crypto.nonce())
   }
@@ -162,14 +182,34 @@ export class Handshake {
       this.#theirs = readHello(reader)
       this.#settings.identify?.(this.#theirs)
       checkHellos(this.#own, this.#theirs)
-      return { type: 'waiting', send: this.side === 'dialer' ? this.#proof(PROOF, this.#secrets) : this.#own.bytes }
+      this.#choosePrivacy(this.#theirs)
+      return { type: 'waiting', send: this.side === 'dialer' ? this.#proof(PROOF, this.#keys) : this.#own.bytes }
     }
     if (type !== (this.side === 'dialer' ? READY : PROOF)) throw malformed('a frame of a handshake came out of order')
-    const secret = this.#commonSecret(reader, type)
+    const key = this.#commonKey(reader, type)
     if (this.side === 'listener') this.#settings.admit?.(this.#theirs)
-    const send = this.side === 'dialer' ? undefined : this.#proof(READY, secret === undefined ? [] : [secret])
+    const send = this.side === 'dialer' ? undefined : this.#proof(READY, key === undefined ? [] : [key])
     const [preferred] = this.#secrets
-    return { type: 'accepted', send, agreement: { ...agreementOf(this.#own, this.#theirs), secret, preferred } }
+    const secret = preferred && key
+    const agreement = { ...agreementOf(this.#own, this.#theirs), secret, preferred }
+    if (secret === undefined || !isPrivate(agreement)) return { type: 'accepted', send, agreement }
+    return { type: 'accepted', send, agreement: { ...agreement, connectionId: this.#sign(secret, CONNECTION) } }
+  }
+
+  /** The proofs cover both hellos, so nobody between two sides with a secret can remove the feature. */
+  #choosePrivacy(theirs: Hello): void {
+    const { privacy } = this.#settings
+    if (privacy === undefined) return
+    if (isPrivate(theirs)) {
+      if (!theirs.authenticates) this.#keys = [privacy.userKey()]
+    } else if (privacy.isRequired) {
+      const lack = theirs.authenticates ? 'encrypt its connections' : 'prove its user'
+      throw new TroupeError(
+        'VERSION_SKEW',
+        `${nameOf(theirs)} cannot ${lack}, which a cluster requires from level 7 on: upgrade it to Troupe 0.6.0 or later`,
+        { details: { level: LEVEL_0_6 } },
+      )
+    }
   }
 
   /** Writes a proof for each secret. Version 0.1.0 reads only the first. */
@@ -181,17 +221,20 @@ export class Handshake {
     return writer.take()
   }
 
-  #commonSecret(reader: ByteReader, type: number): Uint8Array | undefined {
+  #commonKey(reader: ByteReader, type: number): Uint8Array | undefined {
     const proofs = [reader.blob(PROOF_BYTES)]
     if (reader.remaining > 0) proofs.push(reader.blob(PROOF_BYTES))
-    if (this.#secrets.length === 0) return undefined
-    for (const secret of this.#secrets) {
-      const expected = this.#sign(secret, type)
-      if (proofs.some((proof) => equalInConstantTime(proof, expected))) return secret
+    if (this.#keys.length === 0) return undefined
+    for (const key of this.#keys) {
+      const expected = this.#sign(key, type)
+      if (proofs.some((proof) => equalInConstantTime(proof, expected))) return key
     }
+    const problem = this.#own.authenticates
+      ? 'the two sides have different secrets:'
+      : 'a node without a secret admits only its own user, who can read its file ~/.troupe-http-key: use that user and HOME, or'
     throw new TroupeError(
       'UNAUTHENTICATED',
-      'the two sides have different secrets: give all nodes and clients of the cluster the same `secret` (TROUPE_SECRET)',
+      `${problem} give all nodes and clients of the cluster the same \`secret\` (TROUPE_SECRET)`,
     )
   }
 
@@ -241,6 +284,10 @@ function agreementOf(own: Hello, theirs: Hello): Omit<Agreement, 'secret' | 'pre
   }
 }
 
+export function isPrivate({ features }: Pick<Agreement, 'features'>): boolean {
+  return (features & FEATURE.privacy) !== 0
+}
+
 function commonVersion(own: Hello, theirs: Hello): number {
   return Math.min(own.versions.max, theirs.versions.max)
 }
@@ -252,7 +299,7 @@ export function nameOf(party: Party): string {
 /** Writes a hello. Its layout never changes: a later version may only add fields at its end. */
 function writeHello(settings: HandshakeSettings, nonce: Uint8Array): Hello {
   const { role, cluster, node, generation, start = 0, address, versions = PROTOCOL_VERSIONS } = settings
-  const { features = ALL_FEATURES } = settings
+  const features = (settings.features ?? FRAME_FEATURES) + (settings.privacy === undefined ? 0 : FEATURE.privacy)
   const authenticates = settings.secret !== undefined
   const writer = new ByteWriter(512)
   writer.u8(HELLO)

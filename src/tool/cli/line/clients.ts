@@ -7,6 +7,7 @@ import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { FacetDriver } from '../../../contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../contract/middleware/complete.ts'
 import { type NativeBackups, type NativeDriver, nativeDriver } from '../../../native/client/native.ts'
+import type { Connect } from '../../../native/client/route/links.ts'
 import { CredentialFiles, type CredentialSettings } from '../../../platform/network/credentials.ts'
 import { connectChannel } from '../../../platform/network/tcp-channel.ts'
 import { realPorts } from '../../../platform/system/ports.ts'
@@ -70,7 +71,8 @@ async function openClientDriver(settings: ClientSettings, direct: boolean): Prom
   const credentials = await CredentialFiles.load(settings)
   const { connect: seeds, cluster = '' } = settings
   const ports = realPorts()
-  const connect = async (address: string) => (await connectChannel(address, { credentials, cluster })).channel
+  const connect: Connect = async (address, level) =>
+    (await connectChannel(address, { credentials, cluster, level })).channel
   const driver = nativeDriver({ ...ports, connect, seeds, direct })
   const close = async (): Promise<void> => {
     credentials.close()

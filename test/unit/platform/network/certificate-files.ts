@@ -5,11 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TlsFiles } from '../../../../src/platform/network/certificate.ts'
 import { type Credentials, NO_CREDENTIALS } from '../../../../src/platform/network/credentials.ts'
-import {
-  type Issued,
-  issueCertificate,
-  makeAuthority,
-} from '../../../../src/tool/cli/command/node/issue-certificate.ts'
+import { type Issued, issueCertificate, makeAuthority } from '../../../../src/platform/network/issue-certificate.ts'
 
 const DAY_MS = 86_400_000
 

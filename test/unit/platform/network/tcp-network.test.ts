@@ -2,7 +2,11 @@ import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { afterEach, describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
+import { Handshake } from '../../../../src/native/format/wire/handshake.ts'
 import { BufferReclaimer } from '../../../../src/platform/network/buffer-reclaimer.ts'
+import { NO_CREDENTIALS } from '../../../../src/platform/network/credentials.ts'
+import { HANDSHAKE_LIMITS, shakeHands, systemCrypto } from '../../../../src/platform/network/handshake.ts'
+import { privacyOf } from '../../../../src/platform/network/privacy.ts'
 import { connectChannel } from '../../../../src/platform/network/tcp-channel.ts'
 import { withSecret } from './certificate-files.ts'
 import { closing } from './closing.ts'
@@ -392,9 +396,11 @@ describe('invalid data on the port', () => {
   test('invalid data after the handshake closes the connection', async () => {
     const node = await startNode('a')
     const socket = await rawSocket(node.address)
-    socket.resume().write(await recordHandshake())
-    await until(() => expect(node.network.counters.clients).toBe(1))
-    socket.write(new Uint8Array(8).fill(255))
+    const self = { role: 'client', cluster: '', node: '', generation: 0, address: '' } as const
+    const handshake = new Handshake('dialer', { ...self, privacy: privacyOf(NO_CREDENTIALS, 0) }, systemCrypto)
+    await new Promise((done) => shakeHands(socket, handshake, HANDSHAKE_LIMITS, done))
+    expect(node.network.counters.clients).toBe(1)
+    socket.resume().write(new Uint8Array(8).fill(255))
     await closing(socket)
     expect(node.network.counters.malformed).toBe(1)
   })

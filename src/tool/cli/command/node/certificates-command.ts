@@ -8,12 +8,12 @@ import { messageOf, TroupeError } from '../../../../base/error.ts'
 import { decodePem } from '../../../../base/value/encoding.ts'
 import { makeDirectory } from '../../../../platform/disk/make-directory.ts'
 import { writePrivateFile } from '../../../../platform/disk/private-file.ts'
+import { type Issued, issueCertificate, makeAuthority } from '../../../../platform/network/issue-certificate.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import type { Result } from '../../line/result.ts'
 import { columns } from '../../terminal/layout.ts'
-import { type Issued, issueCertificate, makeAuthority } from './issue-certificate.ts'
 
 const DAY_MS = 86_400_000
 const USUAL_MS = 365 * DAY_MS

@@ -204,6 +204,7 @@ export class Introductions implements NodePart {
         `a node says that its cluster uses commands of level ${agreed}, but the node knows only those up to level ${own}`,
       )
     expectLevel('the members have agreed on entries', agreed, this.#level)
+    this.#ports.sawLevel?.(agreed)
     if (own < groups.level) {
       this.#reject(
         from,
@@ -398,6 +399,7 @@ export class Introductions implements NodePart {
       this.#ports.network.disconnect(node)
       return
     }
+    this.#ports.sawLevel?.(levels.agreed)
     this.#ports.observe({ type: 'joining', node })
     // The peer may have got the first introduction before its cluster was founded.
     this.#transport.introduce(node, this.#own)

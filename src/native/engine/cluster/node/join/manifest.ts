@@ -76,6 +76,7 @@ export class StoredManifest {
   constructor(ports: PartPorts) {
     this.#ports = ports
     this.facts = readManifest(ports.manifest, ports.log.recovered)
+    this.#tellLevel()
     if (this.#needsCopy && ports.manifest.hasCopy === false) this.remember({}, () => {})
   }
 
@@ -92,11 +93,17 @@ export class StoredManifest {
   /** Changes the facts, and calls `then` once the change is on disk. */
   remember(change: Partial<Manifest>, then: () => void): void {
     this.facts = { ...this.facts, ...change }
+    this.#tellLevel()
     const written = (error: Error | undefined): void => {
       if (error !== undefined) this.#ports.fatal(error)
       else this.#ports.guard(then)
     }
     this.#ports.manifest.replace(encodeManifest(this.facts), written, this.#needsCopy)
+  }
+
+  /** A new cluster is sure to get the level of its founders, before it has committed that. */
+  #tellLevel(): void {
+    this.#ports.sawLevel?.(Math.max(this.facts.level, this.facts.foundingLevel))
   }
 }
 

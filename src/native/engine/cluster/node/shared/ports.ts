@@ -6,6 +6,7 @@ import type { Random } from '../../../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../../../base/time.ts'
 import type { BackupStatus } from '../../../../../contract/model/backup.ts'
 import type { NodeQuestion } from '../../../../../telemetry/node/facts.ts'
+import type { Level } from '../../../../format/command/level.ts'
 import type { Channel } from '../../../../format/wire/channel.ts'
 import type { LogDevice, SnapshotStore } from '../../../host/log-device.ts'
 import type { PieceStores } from '../../../host/piece-files.ts'
@@ -37,6 +38,8 @@ export interface NodePorts extends TimePorts {
   readonly manifest: ManifestStore
   /** Lists the dialled addresses at which a node may run, but is not connected. Default: none. */
   readonly unanswered?: (() => readonly string[]) | undefined
+  /** Gets the levels that the cluster is known to have reached, in any order. No version below them can take part. */
+  readonly sawLevel?: ((level: Level) => void) | undefined
   /**
    * For how long the engine's thread has worked so far, without its waits for input and for the disk. Default: the node
    * does not know its load, so the leaders stay spread.

@@ -1,8 +1,9 @@
-/** Issues certificates for test clusters. Each has the same form: a P-256 key, and names of hosts. */
+/** Issues certificates: those that follow from a secret, and those of test clusters. Each has the same form: a P-256 key, and names of hosts. */
 
 import {
   createHash,
   createPrivateKey,
+  createPublicKey,
   generateKeyPairSync,
   type KeyObject,
   randomBytes,
@@ -42,8 +43,8 @@ const SIGNS_MESSAGES = bits(Uint8Array.of(0b1000_0000), 7)
 const YES = der(0x01, Uint8Array.of(0xff))
 
 /** Makes an authority, which signs its own certificate. */
-export function makeAuthority(name: string, validity: Validity): Issued {
-  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+export function makeAuthority(name: string, validity: Validity, privateKey: KeyObject = newKey()): Issued {
+  const publicKey = createPublicKey(privateKey)
   const extensions = [
     extension('2.5.29.19', sequence(YES), true),
     extension('2.5.29.15', SIGNS_CERTIFICATES, true),
@@ -54,7 +55,8 @@ export function makeAuthority(name: string, validity: Validity): Issued {
 
 /** Issues a certificate by an authority that {@link makeAuthority} has made. */
 export function issueCertificate(authority: Issued, request: Request): Issued {
-  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const privateKey = newKey()
+  const publicKey = createPublicKey(privateKey)
   const signer = new X509Certificate(authority.certificate)
   const purposes = request.isForNodes ? [TLS_SERVER, TLS_CLIENT] : [TLS_CLIENT]
   const extensions = [
@@ -66,6 +68,10 @@ export function issueCertificate(authority: Issued, request: Request): Issued {
   const issuer = signer.subject.replace(/^CN=/, '')
   const subject = request.name.slice(0, MOST_NAME_LENGTH)
   return issued({ ...request, subject, issuer, publicKey, extensions }, privateKey, createPrivateKey(authority.key))
+}
+
+function newKey(): KeyObject {
+  return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey
 }
 
 interface Contents extends Validity {
