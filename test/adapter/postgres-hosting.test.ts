@@ -231,13 +231,18 @@ host all test,"app.project" 127.0.0.1/32 trust`,
     })
   })
 
-  test("`open` warns if the anonymous role of Supabase may use the driver's tables", async () => {
+  test("`open` fails while the anonymous role of Supabase may use the driver's tables", async () => {
     await server.run('CREATE ROLE anon')
     await connect(server.address)
     expect(warnings).toEqual([])
     await server.run(`GRANT USAGE ON SCHEMA ${schema} TO anon; GRANT ALL ON ALL TABLES IN SCHEMA ${schema} TO anon`)
+    const remedy = `REVOKE ALL ON ALL TABLES IN SCHEMA ${schema} FROM anon`
+    await expect(connect(server.address)).rejects.toMatchObject({
+      code: 'UNSUPPORTED',
+      message: expect.stringContaining(remedy),
+    })
+    await server.run(remedy)
     await connect(server.address)
-    expect(warnings).toEqual([expect.stringContaining("the role 'anon'")])
   })
 
   test('other programs find the listener of a program whose address has an `application_name`', async () => {

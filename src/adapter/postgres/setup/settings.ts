@@ -149,12 +149,12 @@ export async function checkSettings(database: Database, signal: AbortSignal, tel
   )
 }
 
-/** Warns if Supabase's API may serve the driver's tables to everybody. */
+/** Rejects if Supabase's API may serve the driver's tables to everybody. */
 export async function checkPrivacy(database: Database, signal: AbortSignal): Promise<void> {
   if ((await database.run(IS_EXPOSED, [database.schema], signal)).length === 0) return
-  warn(
-    'TROUPE_POSTGRES',
-    `the role 'anon' may use the tables in the schema '${database.schema}', so an API may expose them: revoke its rights, or name another \`schema\``,
+  throw new TroupeError(
+    'UNSUPPORTED',
+    `the role 'anon' may use the tables in the schema '${database.schema}', so an API may expose them: run REVOKE ALL ON ALL TABLES IN SCHEMA ${database.schema} FROM anon, or name another \`schema\``,
   )
 }
 
