@@ -371,6 +371,11 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
     await expect(open({ driver: kafka({ brokers: '127.0.0.1:1' }) })).rejects.toMatchObject({ code: 'UNREACHABLE' })
   })
 
+  test('a new topic with one replica syncs each record before it is acknowledged', async () => {
+    const troupe = await openTroupe({ minInSyncReplicas: 1 })
+    expect(await troupe.topic(newTopic()).publish('paid')).toMatchObject({ receipt: { durability: 'disk' } })
+  })
+
   test('the Kafka password can be a text or a function, and a renewed login interrupts no call', async () => {
     let logins = 0
     const password = (): string => {

@@ -173,7 +173,11 @@ export class TopicCatalog {
     }
     const replicas = wanted ?? Math.min(REPLICAS, brokers)
     try {
-      await create(replicas, replicas > 1 ? { 'min.insync.replicas': `${minInSyncReplicas}` } : {})
+      // Kafka counts on replicas instead of syncs, so the only replica must sync to survive a power failure.
+      await create(
+        replicas,
+        replicas > 1 ? { 'min.insync.replicas': `${minInSyncReplicas}` } : { 'flush.messages': '1' },
+      )
     } catch (error) {
       if (!isRefusal(error, ...FIXED)) throw error
       // Take what such services prescribe. The check of the new topic follows.

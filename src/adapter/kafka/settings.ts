@@ -110,7 +110,7 @@ function refusalFor({ names }: SettingsOf): (error: unknown) => ReadonlyMap<stri
 
 function warnOfOneBroker(): void {
   const message =
-    'Kafka has a single broker: acknowledged records survive the end of its process, but not a power failure or the loss of its disk. Run three brokers to keep them.'
+    'Kafka has a single broker: acknowledged records do not survive the loss of its disk, nor a power failure in topics without `flush.messages=1`. Run three brokers to keep them.'
   warn('TROUPE_KAFKA', message)
 }
 
