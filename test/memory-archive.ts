@@ -8,13 +8,14 @@ export class MemoryArchive implements Archive {
   readonly files: Map<string, Uint8Array> = new Map()
   /** The records of ownership. */
   readonly notes: Map<string, string> = new Map()
+  readonly marks: Map<string, string> = new Map()
   writes = 0
   /** Runs before a file gets its name. */
   beforeEnd = async (): Promise<void> => {}
   /** Runs after the content of a file was read. */
   afterReading = async (): Promise<void> => {}
 
-  /** The names of all files except the notes. */
+  /** The names of all files except the notes and the marks. */
   get names(): readonly string[] {
     return [...this.files.keys()].sort()
   }
@@ -24,12 +25,14 @@ export class MemoryArchive implements Archive {
   }
 
   list = async (): Promise<readonly StoredFile[]> =>
-    [...this.files, ...this.notes].map(([name, { length }]) => ({ name, bytes: length }))
-  remove = async (name: string): Promise<void> => void (this.files.delete(name) || this.notes.delete(name))
+    [...this.files, ...this.notes, ...this.marks].map(([name, { length }]) => ({ name, bytes: length }))
+  remove = async (name: string): Promise<void> =>
+    void (this.files.delete(name) || this.notes.delete(name) || this.marks.delete(name))
   sweep = async (): Promise<void> => {}
-  writeNote = async (name: string, text: string): Promise<void> => void this.notes.set(name, text)
+  writeNote = async (name: string, text: string): Promise<void> =>
+    void (name.endsWith('.mark') ? this.marks : this.notes).set(name, text)
   readNote = async (name: string): Promise<string> =>
-    this.notes.get(name) ?? Promise.reject(new TroupeError('NOT_FOUND', `${name} is missing`))
+    this.notes.get(name) ?? this.marks.get(name) ?? Promise.reject(new TroupeError('NOT_FOUND', `${name} is missing`))
 
   async *read({ name }: { readonly name: string }): AsyncGenerator<Uint8Array> {
     yield this.files.get(name) ?? new Uint8Array()

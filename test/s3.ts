@@ -63,7 +63,7 @@ export async function startS3(): Promise<S3Server> {
     names: (prefix) =>
       existsSync(server.folder(prefix))
         ? readdirSync(server.folder(prefix))
-            .filter((name) => !name.includes('.owner'))
+            .filter((name) => !/\.(owner|mark)/.test(name))
             .sort()
         : [],
     close: async () => {

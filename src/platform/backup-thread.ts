@@ -7,9 +7,10 @@ import { TroupeError } from '../base/error.ts'
 import { backUpAtOnce, makeLastBackup, releaseIfAlone } from '../native/client/keeper/ending.ts'
 import { FirstStart } from '../native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../native/client/keeper/keeper.ts'
+import { type KeeperPorts, Marks } from '../native/client/keeper/marks.ts'
 import { untilOrphaned } from '../native/client/keeper/orphan.ts'
 import { Ownership } from '../native/client/keeper/ownership.ts'
-import { type Archive, type BackupPorts, type Failure, failureOf } from '../native/client/keeper/ports.ts'
+import { type Archive, type Failure, failureOf } from '../native/client/keeper/ports.ts'
 import { nativeDriver } from '../native/client/native.ts'
 import { openArchive } from './backup/archive.ts'
 import type { FromBackups, ToBackups } from './backup/message.ts'
@@ -51,7 +52,9 @@ function begin(
     clock: { now: () => real.clock.now(), wallTime: () => Math.round(real.clock.now() + offset) },
   }
   const driver = nativeDriver({ ...time, connect, seeds: [''], direct: false, isInProcess: true })
-  const ports: BackupPorts = {
+  const changed = (isOriginal: boolean): void => tell({ type: 'marked', isOriginal })
+  const ports: KeeperPorts = {
+    marks: new Marks({ ...time, driver, archive: lasting, changed }),
     ...time,
     node,
     driver,
@@ -73,7 +76,10 @@ function begin(
     makeEarly: async () => ownership && backUpAtOnce(last, settings, ownership, 'scheduled'),
     makeLast: async () => ownership && makeLastBackup(last, settings, ownership),
     end: async () => {
-      await Promise.allSettled([running, ownership && releaseIfAlone(ports, ownership)])
+      await Promise.allSettled([
+        running,
+        ownership && releaseIfAlone({ ...ports, signal: new AbortController().signal }, ownership),
+      ])
       await driver.close()
     },
   }

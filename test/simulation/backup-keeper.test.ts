@@ -48,7 +48,7 @@ test('a backup with a date in the future neither stops later ones nor counts as 
   scene.cluster.abandon(wrong.computer)
   await write(scene, 'later')
   startKeeper(scene, archive)
-  await scene.pass(5000)
+  await scene.pass(TAKEOVER_MS)
   expect(archive.names).toHaveLength(2)
   expect((await successor(archive)).value).toBe('later')
 })

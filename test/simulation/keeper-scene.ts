@@ -3,9 +3,11 @@
 import { onTestFinished } from 'vitest'
 import { defineMap, type MapDefinition } from '../../src/api/data/map/map.ts'
 import type { NodeId } from '../../src/base/identity.ts'
+import { SeededRandom } from '../../src/base/random.ts'
 import { makeLastBackup } from '../../src/native/client/keeper/ending.ts'
 import { FirstStart } from '../../src/native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../../src/native/client/keeper/keeper.ts'
+import { type KeeperPorts, Marks } from '../../src/native/client/keeper/marks.ts'
 import { LEASE_MS, Ownership } from '../../src/native/client/keeper/ownership.ts'
 import type { Archive, BackupPorts, BackupState, Failure } from '../../src/native/client/keeper/ports.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
@@ -24,6 +26,8 @@ export interface Keeper {
   readonly states: BackupState[]
   readonly logged: string[]
   state?: BackupState
+  /** Its answer to the question `isOriginal`. A node of version 0.5.0 has none. */
+  isOriginal: boolean | undefined
   halt(): void
   makeLast(): Promise<Failure | undefined>
 }
@@ -43,6 +47,7 @@ export interface Cluster {
   readonly keeper: Keeper
 }
 
+let starts = 0
 const keepersOf = new WeakMap<Scene, Map<string, Keeper>>()
 
 export async function begin(seed = 5, options: SceneOptions = {}, choosesRoles = false): Promise<Scene> {
@@ -69,7 +74,11 @@ export function startKeeper(scene: Scene, archive: Archive, options: KeeperOptio
     states: [],
     logged: [],
     state: { isRestoring: restores },
-    halt: () => halted.abort(),
+    isOriginal: false,
+    halt: () => {
+      halted.abort()
+      keeper.isOriginal = false
+    },
     makeLast: () => {
       halted.abort()
       return makeLastBackup({ ...ports, signal: new AbortController().signal }, { everyMs, keep }, ownership)
@@ -77,12 +86,16 @@ export function startKeeper(scene: Scene, archive: Archive, options: KeeperOptio
   }
   const keepers = keepersOf.get(scene)?.set(node, keeper)
   // Simulated nodes answer no questions about their process.
-  const ask = async (other: string) => {
+  const ask = async (other: string, { type }: { readonly type: string }) => {
+    if (type === 'isOriginal') return keepers?.has(other) === true && keepers.get(other)?.isOriginal
     const state = keepers?.get(other)?.state
     return state && { isOver: !state.isRestoring, failure: state.failure, progress: state.progress }
   }
   Object.assign(driver.nodes, { ask })
-  const ports: BackupPorts = {
+  const changed = (isOriginal: boolean): void => void Object.assign(keeper, { isOriginal })
+  const random = new SeededRandom(++starts)
+  const ports: KeeperPorts = {
+    marks: new Marks({ clock: computer, scheduler: computer, driver, archive, random, changed }),
     clock: computer,
     scheduler: computer,
     node,

@@ -27,4 +27,5 @@ export type FromBackups =
   /** Answers one `makeLast` or `makeEarly`, in their order. */
   | { readonly type: 'madeLast'; readonly failure: Failure | undefined }
   | { readonly type: 'orphaned' }
+  | { readonly type: 'marked'; readonly isOriginal: boolean }
   | { readonly type: 'event'; readonly report: LogReport }

@@ -40,6 +40,8 @@ const ORPHANED =
   'no node with data is left, so this node gives up its cluster. Start it again: with other new nodes, it then restores the newest backup'
 
 export class NodeBackups implements BackupPort {
+  /** The target to which this node writes by right, and not as a copy. */
+  originalOf: string | undefined
   readonly #settings: BackupSettings
   readonly #log: Log
   readonly #dataDir: string | undefined
@@ -183,6 +185,7 @@ export class NodeBackups implements BackupPort {
     if (message.type === 'event') this.#log.add(message.report)
     else if (message.type === 'state') this.#adopt(message.state)
     else if (message.type === 'orphaned') void this.#abandon()
+    else if (message.type === 'marked') this.originalOf = message.isOriginal ? this.#settings.target : undefined
     else if (message.type === 'madeLast') this.#waiting.shift()?.(message.failure)
     else {
       const channel = new CollectingChannel(message.end, this.#settings)

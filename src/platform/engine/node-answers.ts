@@ -9,6 +9,7 @@ import type { AnswerQuestion } from '../../native/engine/cluster/node/shared/por
 import type { Log } from '../../telemetry/log/log.ts'
 import type { LogStore } from '../../telemetry/log/store.ts'
 import type { DiskFacts, NodeAnswers, NodeFacts, NodeQuestion } from '../../telemetry/node/facts.ts'
+import type { NodeBackups } from '../backup/node-backups.ts'
 import { timeSync } from '../disk/disk-probe.ts'
 import { VERSION } from '../system/version.ts'
 import type { LoopWatch } from '../thread/loop-watch.ts'
@@ -30,7 +31,7 @@ export interface AnswerPorts {
   /** Cuts the connections to other nodes for a time. */
   readonly split: (others: readonly string[], duration: Millis) => void
   readonly sizes: () => NodeAnswers['sizes']
-  readonly backups?: { readonly firstStart: NodeAnswers['firstStart'] | undefined } | undefined
+  readonly backups?: Pick<NodeBackups, 'firstStart' | 'originalOf'> | undefined
   readonly measure: (sampleMs: number, done: (measured: Measured) => void) => void
 }
 
@@ -54,6 +55,9 @@ export function nodeAnswers(ports: AnswerPorts): AnswerQuestion {
         return
       case 'firstStart':
         reply(ports.backups?.firstStart ?? null)
+        return
+      case 'isOriginal':
+        reply(ports.backups?.originalOf === question.target)
         return
       case 'report':
         for (const event of question.events.slice(0, MOST_REPORTS)) ports.events.add({ ...event, node: CLIENT })

@@ -120,6 +120,8 @@ export type NodeQuestion =
   | { readonly type: 'sizes' }
   /** Asks whether a node still waits for the restoration of its new cluster. `restore=manual` gives no answer. */
   | { readonly type: 'firstStart' }
+  /** Asks whether a node has found that its cluster is no copy of the one that writes to this target of backups. */
+  | { readonly type: 'isOriginal'; readonly target: string }
   /** Asks a node to keep these events of a program that has no node. */
   | { readonly type: 'report'; readonly events: readonly LogEvent[] }
   /** Asks a node to set the log level of a module, on the node and in its program. */
@@ -146,6 +148,7 @@ export interface NodeAnswers {
       | { readonly step: 'waiting' | 'checking' | 'loading'; readonly doneBytes: number; readonly totalBytes: number }
       | undefined
   }
+  readonly isOriginal: boolean
   readonly report: true
   readonly level: true
   readonly split: true

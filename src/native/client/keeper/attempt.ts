@@ -6,8 +6,9 @@ import { pause } from '../../../call/pause.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import { BackupEncoder, TITLE } from '../backup/format.ts'
 import { type Listing, listingOf, nameOf, ownerFileOf, readName, type StoredBackup } from './history.ts'
+import type { KeeperPorts } from './marks.ts'
 import { OtherOwner, type Ownership } from './ownership.ts'
-import { type BackupPlan, type BackupPorts, type Failure, failureOf } from './ports.ts'
+import { type BackupPlan, type Failure, failureOf } from './ports.ts'
 import type { BackupRecord, LastBackup, SharedRecord } from './record.ts'
 import { admit, conflictIn, expired, inheritance, owns, sparing } from './retention.ts'
 
@@ -20,14 +21,14 @@ const MAY_STILL_RUN =
   'the newest backup is from a cluster of version 0.4.0, which may still run. So this cluster writes none in its first interval'
 
 export class BackupAttempt {
-  readonly #ports: BackupPorts
+  readonly #ports: KeeperPorts
   readonly #record: SharedRecord
   readonly #ownership: Ownership
   /** Names the keys and messages that this backup lacks, because a disk has damaged them. */
   #lost: readonly string[] = []
 
   /** @param ports their signal must also abort when the lock is lost */
-  constructor(ports: BackupPorts, record: SharedRecord, ownership: Ownership) {
+  constructor(ports: KeeperPorts, record: SharedRecord, ownership: Ownership) {
     this.#ports = ports
     this.#record = record
     this.#ownership = ownership
@@ -65,17 +66,21 @@ export class BackupAttempt {
   }
 
   async #claim(onWait: (owner: number) => void = () => {}): Promise<Listing> {
-    const { archive, signal } = this.#ports
+    const { archive, marks, signal } = this.#ports
     const { value } = this.#record
+    await marks.check(signal)
     try {
       const options = { signal, onWait, admit: (listing: Listing) => admit(value, listing, archive.target) }
-      return await this.#ownership.claim(value.cluster, options)
+      const listing = await this.#ownership.claim(value.cluster, options)
+      await marks.write(signal)
+      return listing
     } catch (error) {
       // A restored cluster that runs beside the owner is a copy. It must not take over when the owner stops.
       if (error instanceof OtherOwner && value.ancestor !== undefined)
         await this.#record.change({ ancestor: undefined, inherited: [] })
       // A cluster that may not write must not keep the target from one that may.
-      if (isTroupeError(error, 'WRONG_CLUSTER')) await this.#ownership.release(value.cluster)
+      if (isTroupeError(error, 'WRONG_CLUSTER') && marks.state === 'original')
+        await this.#ownership.release(value.cluster)
       throw error
     }
   }
@@ -196,6 +201,7 @@ export class BackupAttempt {
   async #confirm(): Promise<Failure | undefined> {
     const { value } = this.#record
     const { target } = this.#ports.archive
+    await this.#ports.marks.check(this.#ports.signal)
     const listing = await this.#ownership.confirm(value.cluster)
     admit(value, listing, target)
     return conflictIn(value, listing, target)

@@ -2,13 +2,14 @@
 
 import { isTroupeError } from '../../../base/error.ts'
 import { BackupAttempt } from './attempt.ts'
+import type { KeeperPorts } from './marks.ts'
 import type { Ownership } from './ownership.ts'
-import { type BackupPlan, type BackupPorts, type Failure, failureOf } from './ports.ts'
+import { type BackupPlan, type Failure, failureOf } from './ports.ts'
 import { type BackupRecord, SharedRecord } from './record.ts'
 
 /** Makes a backup at once. It takes no lock, whose holder may be dead. Resolves with its failure. */
 export async function backUpAtOnce(
-  ports: BackupPorts,
+  ports: KeeperPorts,
   plan: BackupPlan,
   ownership: Ownership,
   kind: BackupRecord['kind'],
@@ -27,26 +28,29 @@ export async function backUpAtOnce(
 
 /** Makes the backup of a cluster that takes no more writes, and releases the target. Resolves with its failure. */
 export async function makeLastBackup(
-  ports: BackupPorts,
+  ports: KeeperPorts,
   plan: BackupPlan,
   ownership: Ownership,
 ): Promise<Failure | undefined> {
-  const { driver, signal } = ports
+  const { driver, marks, signal } = ports
   try {
+    await marks.check(signal)
     const cluster = await driver.backups.identity({ signal })
     const endRenewals = ownership.keep(cluster)
     const failure = await backUpAtOnce(ports, plan, ownership, 'last')
     endRenewals()
     // Without the release, a successor only waits longer.
-    await ownership.release(cluster).catch(() => {})
+    if (marks.state === 'original') await ownership.release(cluster).catch(() => {})
     return failure
   } catch (error) {
     return failureOf(error)
   }
 }
 
-/** Releases the target if the whole cluster stops with this node. */
-export async function releaseIfAlone({ driver }: BackupPorts, ownership: Ownership): Promise<void> {
+/** Releases the target if the whole cluster stops with this node. A last mark outdates the copies made while it ran. */
+export async function releaseIfAlone({ driver, marks, signal }: KeeperPorts, ownership: Ownership): Promise<void> {
   const { members } = await driver.status({})
-  if (members.length === 1) await ownership.release(await driver.backups.identity({}))
+  if (members.length > 1) return
+  if (marks.hasWritten) await marks.write(signal, true).catch(() => {})
+  if (marks.state === 'original') await ownership.release(await driver.backups.identity({}))
 }

@@ -10,8 +10,9 @@ import type { Millis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { describeProgress, type RestoreProgress } from '../../../contract/model/backup.ts'
 import { type Listing, listingOf, refuseContested, type StoredBackup } from './history.ts'
+import type { KeeperPorts } from './marks.ts'
 import { OtherOwner, type Ownership } from './ownership.ts'
-import { type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
+import { type Failure, failureOf, WAITS } from './ports.ts'
 import { SharedRecord } from './record.ts'
 
 const POLL_MS: Millis = 100
@@ -22,7 +23,7 @@ const RETRIES: Pauses = { firstMs: 1000, longestMs: 15_000 }
 const ignoreUnwritable = ignoring('FULL', 'FORBIDDEN', 'DIRECTORY_UNUSABLE', 'UNREACHABLE', 'OVERLOADED', 'TIMEOUT')
 
 export class FirstStart {
-  readonly #ports: BackupPorts
+  readonly #ports: KeeperPorts
   readonly #ownership: Ownership | undefined
   /** How often the present attempt has begun to read its backup. The first reading checks it, and the second loads it. */
   #readings = 0
@@ -31,7 +32,7 @@ export class FirstStart {
   #logAt: Millis | undefined
 
   /** @param ownership undefined for a copy, which never owns the target */
-  constructor(ports: BackupPorts, ownership: Ownership | undefined) {
+  constructor(ports: KeeperPorts, ownership: Ownership | undefined) {
     this.#ports = ports
     this.#ownership = ownership
   }
@@ -90,6 +91,7 @@ export class FirstStart {
     // The claim follows the check, so a cluster that cannot read the backup leaves the target as it is.
     const claim = async (): Promise<void> => {
       await this.#ownership?.claim(cluster, { signal, admit }).catch(ignoreUnwritable)
+      this.#ports.marks.settle('original')
       endRenewals ??= this.#ownership?.keep(cluster)
     }
     try {

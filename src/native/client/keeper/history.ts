@@ -54,8 +54,16 @@ export function ownerFileOf(cluster: number): string {
   return `${hexOf(cluster)}.owner`
 }
 
-export async function listingOf(archive: Archive): Promise<Listing> {
-  const files = await archive.list()
+/** The name of the file with the last mark of a cluster. */
+export function markFileOf(cluster: number): string {
+  return `${hexOf(cluster)}.mark`
+}
+
+export function listingOf(archive: Archive): Promise<Listing> {
+  return archive.list().then(listingIn)
+}
+
+export function listingIn(files: readonly StoredFile[]): Listing {
   const backups = files.flatMap((file) => {
     const facts = readName(file.name)
     return facts === undefined ? [] : [{ ...file, ...facts }]

@@ -11,8 +11,9 @@ import { JoinedSignal } from '../../../call/aborts.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { BackupAttempt } from './attempt.ts'
 import type { Listing } from './history.ts'
+import type { KeeperPorts } from './marks.ts'
 import { LEASE_MS, type Ownership, RENEW_MS } from './ownership.ts'
-import { type BackupPlan, type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
+import { type BackupPlan, type Failure, failureOf, WAITS } from './ports.ts'
 import { SharedRecord } from './record.ts'
 import { admit } from './retention.ts'
 import { BackupSchedule } from './schedule.ts'
@@ -22,7 +23,7 @@ const [IDLE_POLL_MS, DUE_POLL_MS] = [5000, 500]
 const LOCK = { permits: 1, of: 1, ttl: 10_000, lockDelay: 0, wait: false } as const
 
 export class BackupKeeper {
-  readonly #ports: BackupPorts
+  readonly #ports: KeeperPorts
   readonly #plan: BackupPlan
   readonly #ownership: Ownership
   readonly #record: SharedRecord
@@ -34,7 +35,7 @@ export class BackupKeeper {
   /** After its failure, a node lets the others try first, because the fault may be its own. */
   #restsUntil: Millis = Number.NEGATIVE_INFINITY
 
-  constructor(ports: BackupPorts, plan: BackupPlan, ownership: Ownership) {
+  constructor(ports: KeeperPorts, plan: BackupPlan, ownership: Ownership) {
     this.#ownership = ownership
     this.#ports = ports
     this.#plan = plan
@@ -48,7 +49,7 @@ export class BackupKeeper {
   }
 
   async #own(): Promise<void> {
-    const { archive, clock, driver, log, signal } = this.#ports
+    const { archive, clock, driver, log, marks, signal } = this.#ports
     const record = new SharedRecord(driver)
     for (let ownedAt = clock.now(); !signal.aborted; ) {
       const nextAt = clock.now() + RENEW_MS
@@ -56,10 +57,12 @@ export class BackupKeeper {
       const read = await record.read({ signal, timeout: RENEW_MS }).catch(() => undefined)
       const value = read === undefined || (await this.#givesWay()) ? undefined : read
       try {
+        if (value !== undefined && marks.state !== 'original') await marks.check(signal)
         if (value !== undefined && !(await this.#ownership.renew(value.cluster, signal))) {
           const options = { signal, admit: (listing: Listing) => admit(value, listing, archive.target) }
           await this.#ownership.claim(value.cluster, options)
         }
+        if (value !== undefined) await marks.write(signal)
         ownedAt = clock.now()
         this.#leaseFailure = undefined
       } catch (error) {
@@ -68,15 +71,16 @@ export class BackupKeeper {
           this.#leaseFailure = failureOf(error)
         }
       }
+      if (value?.cluster === this.#record.value.cluster) this.#publish()
       await pauseUnlessAborted(this.#ports, Math.max(nextAt - clock.now(), DUE_POLL_MS), signal)
     }
   }
 
   async #backUp(): Promise<void> {
-    const { signal, clock } = this.#ports
+    const { signal, clock, marks } = this.#ports
     while (!signal.aborted) {
       // A cluster that answers no reads has findings of its own.
-      const isDue = await this.#look().catch(() => false)
+      const isDue = (await this.#look().catch(() => false)) && marks.state !== 'copy'
       if (isDue && clock.now() >= this.#restsUntil && !(await this.#givesWay())) await this.#tryToWork()
       await pauseUnlessAborted(this.#ports, Math.min(IDLE_POLL_MS, this.#schedule.leftMs || DUE_POLL_MS), signal)
     }

@@ -14,7 +14,7 @@ export const RENEW_MS: Millis = 3000
 /** An owner is dead if its record stays the same for this long. The loss of the renewing node costs two renewals. */
 export const LEASE_MS: Millis = 12_000
 const REQUEST_MS: Millis = 4000
-const WATCH_MS: Millis = 1000
+export const WATCH_MS: Millis = 1000
 const RETRY_DELAY_MS: Millis = 100
 /** The term of a former owner. Its record claims nothing, and only shows that the cluster has returned. */
 const FORMER = 0

@@ -1,11 +1,15 @@
 /** `troupe backup` and `troupe restore`: save a whole cluster in a file, and load it into a new one. */
 
 import { unknownName } from '../../../../base/argument.ts'
+import { TroupeError } from '../../../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS } from '../../../../base/time.ts'
 import type { CallOptions, NamedQueueStats } from '../../../../contract/contract.ts'
 import { isHiddenQueue } from '../../../../contract/convention/death-notice.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
 import type { CompleteDriver } from '../../../../contract/middleware/complete.ts'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
+import { takeOver } from '../../../../native/client/keeper/marks.ts'
+import { realPorts } from '../../../../platform/system/ports.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
 import {
   addressesOf,
@@ -41,8 +45,9 @@ type Backups = BackupClient['backups']
 const backup: Command = {
   name: 'backup',
   summary: 'save the whole cluster in a file',
-  parameters: ['FILE'],
+  parameters: ['[FILE]'],
   flags: {
+    'take-over': { help: 'let a cluster that counts as a copy write to the target of its backups; takes no FILE' },
     without: { value: 'NODES', help: 'do not wait for these members; leave out the writes that only they have' },
     connect: CLIENT_FLAGS.connect,
     timeout: CLIENT_FLAGS.timeout,
@@ -63,7 +68,13 @@ unless --without names it.`,
 continues if it runs again within ten minutes, with the state of its first run; otherwise it begins anew. A second
 command for the same FILE fails while the first one runs.`,
   ],
-  run: (line, terminal) => withBackups(line, terminal, (backups) => save(backups, line, terminal)),
+  run: (line, terminal) => {
+    if (line.has('take-over') === line.parameters(0).length > 0)
+      throw line.wrong(`'backup' needs either FILE or --take-over`)
+    return withBackups(line, terminal, (backups, driver) =>
+      line.has('take-over') ? takeTarget(backups, driver, line) : save(backups, line, terminal),
+    )
+  },
 }
 
 const restore: Command = {
@@ -136,6 +147,15 @@ async function save(backups: Backups, line: CommandLine, terminal: Terminal): Pr
   const leftOut = [...later, ...leftOutOf(without, lost)]
   const text = withLeftOut(`${name}: ${size(target.bytes)}, as of ${savedAt}`, leftOut)
   return { json: { file: name, bytes: target.bytes, savedAt, leftOut }, text, isAside: name === '-' }
+}
+
+async function takeTarget(backups: Backups, driver: CompleteDriver, line: CommandLine): Promise<Result> {
+  const target = (await driver.status(callOptions(line))).backup?.target
+  if (target === undefined) throw line.wrong('this cluster has no target of backups: set the option `backup` first')
+  const { timeout = DEFAULT_TIMEOUT_MS } = callOptions(line)
+  if (await takeOver({ ...realPorts(), driver }, await backups.identity({ timeout }), timeout))
+    return { json: { target }, text: `this cluster writes to ${target} now` }
+  throw new TroupeError('OUTCOME_UNKNOWN', `this cluster takes ${target} over as soon as it can: see 'troupe doctor'`)
 }
 
 async function noteStrangers(line: CommandLine, terminal: Terminal, nodes: readonly string[]): Promise<void> {

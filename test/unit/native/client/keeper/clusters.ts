@@ -1,4 +1,4 @@
-/** Clusters that share a slow target in virtual time. Their keepers are real, and their only data is the shared record. */
+/** Clusters that share a slow target in virtual time. Their keepers are real, and their only data is the shared record and the marks. */
 
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
@@ -6,6 +6,7 @@ import { pause } from '../../../../../src/call/pause.ts'
 import { makeLastBackup } from '../../../../../src/native/client/keeper/ending.ts'
 import { FirstStart } from '../../../../../src/native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../../../../../src/native/client/keeper/keeper.ts'
+import { type KeeperPorts, Marks } from '../../../../../src/native/client/keeper/marks.ts'
 import { Ownership } from '../../../../../src/native/client/keeper/ownership.ts'
 import type { Archive, BackupPorts } from '../../../../../src/native/client/keeper/ports.ts'
 import { Computer } from '../../../../../src/testing/simulation/world/computer.ts'
@@ -53,6 +54,8 @@ export class Cluster {
   readonly #world: World
   readonly #halt = new AbortController()
   #record: { value: Uint8Array | undefined; revision: bigint } = { value: undefined, revision: 0n }
+  #marks = this.#record
+  #isOriginal = false
   #isLocked = false
   #makeLast = async (): Promise<unknown> => undefined
 
@@ -73,12 +76,14 @@ export class Cluster {
 
   async #run(node: string, everyMs: number): Promise<void> {
     const { computer } = this
-    const ports: BackupPorts = {
-      clock: computer,
-      scheduler: computer,
+    const parts = { clock: computer, scheduler: computer, driver: this.#driver(), archive: this.#archive() }
+    const changed = (isOriginal: boolean): void => {
+      this.#isOriginal ||= isOriginal
+    }
+    const ports: KeeperPorts = {
+      ...parts,
       node,
-      driver: this.#driver(),
-      archive: this.#archive(),
+      marks: new Marks({ ...parts, random: this.#world.random, changed }),
       signal: this.#halt.signal,
       log: { add: () => {} },
       publish: ({ isRestoring }) => {
@@ -130,10 +135,13 @@ export class Cluster {
   }
 
   #driver(): BackupPorts['driver'] {
-    const set = async (_map: string, _key: string, value: Uint8Array, options: { readonly ifRevision: bigint }) => {
-      if (options.ifRevision !== this.#record.revision) throw new TroupeError('CONFLICT', 'another revision')
-      this.#record = { value, revision: this.#record.revision + 1n }
-      return this.#record
+    const get = (_map: string, key: string) => (key === 'backups' ? this.#record : this.#marks)
+    const set = async (_map: string, key: string, value: Uint8Array, options: { readonly ifRevision: bigint }) => {
+      const { revision } = get('', key)
+      if (options.ifRevision !== revision) throw new TroupeError('CONFLICT', 'another revision')
+      if (key === 'backups') this.#record = { value, revision: revision + 1n }
+      else this.#marks = { value, revision: revision + 1n }
+      return get('', key)
     }
     const release = async (): Promise<void> => {
       this.#isLocked = false
@@ -148,8 +156,12 @@ export class Cluster {
       for await (const value of open()) this.#record = { value, revision: 1n }
     }
     return {
-      status: async () => ({ members: [] }),
-      maps: { get: async () => this.#record, set },
+      status: async () => ({ members: [{ node: 'a' }] }),
+      nodes: {
+        ask: async (_node: string, { type }: { type: string }) =>
+          type === 'isOriginal' ? this.#isOriginal : undefined,
+      },
+      maps: { get: async (map: string, key: string) => get(map, key), set },
       locks: { acquire },
       backups: { identity: async () => this.id, content: async () => 'nothing', blocksOnce: () => [], restore },
     } as unknown as BackupPorts['driver']

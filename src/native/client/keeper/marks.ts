@@ -1,0 +1,181 @@
+/**
+ * Tells the cluster that owns a target from a copy of its data directories, which has the same identity.
+ * See docs/decisions/0133-marks-tell-a-directory-from-its-copy.md.
+ */
+
+import { ignoreConflict, TroupeError } from '../../../base/error.ts'
+import { type Random, randomId } from '../../../base/random.ts'
+import type { Millis, TimePorts, WallMillis } from '../../../base/time.ts'
+import { ValueCodec } from '../../../base/value/codec.ts'
+import { isLost } from '../../../base/value/lost-value.ts'
+import { pause } from '../../../call/pause.ts'
+import type { Facets } from '../../../contract/contract.ts'
+import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
+import { listingIn, markFileOf, ownerFileOf } from './history.ts'
+import { LEASE_MS, RENEW_MS, WATCH_MS } from './ownership.ts'
+import type { BackupPorts } from './ports.ts'
+import { SharedRecord } from './record.ts'
+
+const KEY = 'backup-marks'
+const MOST_MARKS = 32
+
+/** The side of the data directories. It is in the catalogue, so new replicas get it with the data. */
+interface Stored {
+  readonly cluster?: number
+  /** The last marks, the oldest first. Each has a count and a random number. */
+  readonly marks?: readonly string[]
+  /** The number of the newest backup in the target at the last mark. */
+  readonly number?: number
+  /** The target in which this cluster has met a living owner. */
+  readonly copyOf?: string
+  /** The lease that a start has found. A program that runs only briefly goes on watching it at its next start. */
+  readonly lease?: { readonly text: string; readonly seenAt: WallMillis }
+  readonly takesOver?: boolean
+}
+
+interface MarkPorts extends Pick<BackupPorts, 'clock' | 'scheduler' | 'driver' | 'archive'> {
+  readonly random: Random
+  /** Tells the node what it answers to the question `isOriginal`. */
+  readonly changed: (isOriginal: boolean) => void
+}
+
+export type KeeperPorts = BackupPorts & { readonly marks: Marks }
+type MapPorts = { readonly driver: Pick<Facets, 'maps'> }
+
+export class Marks {
+  /** `original`: this node may write to the target. */
+  state: 'unknown' | 'original' | 'copy' = 'unknown'
+  hasWritten = false
+  readonly #ports: MarkPorts
+  /** A running node remembers its marks if the cluster loses their shard. */
+  #stored: Stored = {}
+  #watched = { lease: '', since: 0, renewals: -1 }
+
+  constructor(ports: MarkPorts) {
+    this.#ports = ports
+  }
+
+  settle(state: 'original' | 'copy'): void {
+    this.state = state
+    this.#ports.changed(state === 'original')
+  }
+
+  /** Rejects with `WRONG_CLUSTER` in a copy. After a crash of all nodes, it waits until their lease has expired. */
+  async check(signal: AbortSignal): Promise<void> {
+    while ((await this.#look(signal)) === undefined) await pause(this.#ports, WATCH_MS, signal)
+  }
+
+  /** Writes a new mark, once in each start unless `isAgain`. The cluster must own the target. */
+  async write(signal: AbortSignal, isAgain = false): Promise<void> {
+    const { driver, archive, random } = this.#ports
+    // A restore replaces the marks, and an operator or another node may have left a request.
+    const { cluster, copyOf, takesOver } = (await readMarks(driver)).stored
+    if (this.hasWritten && !isAgain && cluster === this.#stored.cluster && !(copyOf ?? takesOver)) return
+    this.hasWritten = false
+    for (let seen = await this.#look(signal); seen !== undefined; seen = await this.#look(signal)) {
+      const { known } = seen
+      const mark = `${Math.max(0, ...known.map(countOf)) + 1} ${randomId(random)}`
+      const next = { cluster: seen.cluster, marks: [...known, mark].slice(-MOST_MARKS), number: seen.number }
+      // The directories come first, so that a crash leaves them ahead of the target.
+      if (!(await storeMarks(driver, next, seen.revision).catch(ignoreConflict))) continue
+      this.#stored = next
+      await archive.writeNote(markFileOf(seen.cluster), mark)
+      this.hasWritten = true
+      for (const name of seen.unused) await archive.remove(name)
+      return
+    }
+  }
+
+  /** Undefined while it is unknown whether the lease has a living owner. */
+  async #look(signal: AbortSignal) {
+    const { archive, driver, clock } = this.#ports
+    const isRunning = this.state === 'original' || (await this.#hasOriginal(signal))
+    const [begunAt, files] = [clock.now(), await archive.list()]
+    const { history } = listingIn(files)
+    const cluster = await driver.backups.identity({ signal })
+    const read = (name: string) =>
+      files.some((file) => file.name === name && file.bytes) ? archive.readNote(name) : ''
+    const [mark, lease] = [await read(markFileOf(cluster)), isRunning ? '' : await read(ownerFileOf(cluster))]
+    // The cluster is read last, so that it knows all that its own nodes have written to the target.
+    const { stored, revision } = await readMarks(driver)
+    if (stored.cluster === cluster) this.#stored = stored
+    const own = { ...this.#stored, cluster }
+    const { marks = [], number = 0 } = own
+    const newest = history.find((backup) => backup.cluster === cluster)?.number ?? 0
+    if (own.takesOver !== true) {
+      if (!marks.includes(mark) && countOf(mark) >= countOf(marks[0] ?? '1')) this.#refuse('is behind the mark in')
+      if (!isRunning) {
+        const begun = (await new SharedRecord(driver).read({ signal, timeout: RENEW_MS })).number
+        if (newest > Math.max(number, begun)) this.#refuse('is older than the newest backup in')
+        if (begunAt - (await this.#watch(lease, own, revision)) < LEASE_MS && lease !== '') return undefined
+      }
+    }
+    this.settle('original')
+    const used = [cluster, ...history.map((backup) => backup.cluster)].map(markFileOf)
+    const unused = files
+      .map(({ name }) => name)
+      .filter((name) => /^[\da-f]{8}\.mark$/.test(name) && !used.includes(name))
+    const known = [...new Set([...marks, mark])].filter(countOf).sort((one, other) => countOf(one) - countOf(other))
+    return { cluster, known, number: newest, revision, unused }
+  }
+
+  /** Returns since when the lease has not changed. Rejects if it has a living owner, or has ever had one. */
+  async #watch(lease: string, stored: Stored, revision: bigint): Promise<Millis> {
+    const { archive, clock, driver } = this.#ports
+    const note = (changes: Stored) => storeMarks(driver, { ...stored, ...changes }, revision).catch(() => {})
+    if (lease !== this.#watched.lease) {
+      const earlierMs = stored.lease?.text === lease ? Math.max(0, clock.wallTime() - stored.lease.seenAt) : undefined
+      this.#watched = { lease, since: clock.now() - (earlierMs ?? 0), renewals: this.#watched.renewals + 1 }
+      if (this.#watched.renewals === 0 && earlierMs === undefined)
+        await note({ lease: { text: lease, seenAt: clock.wallTime() } })
+    }
+    // One renewal may be a late write of a dead process.
+    if (stored.copyOf !== archive.target && this.#watched.renewals < 2) return this.#watched.since
+    if (stored.copyOf !== archive.target) await note({ copyOf: archive.target })
+    return this.#refuse('has met a living owner of')
+  }
+
+  /** Whether a member writes to the target by right. A node of version 0.5.0 does not know the question, and writes. */
+  async #hasOriginal(signal: AbortSignal): Promise<boolean> {
+    const { driver, archive } = this.#ports
+    const options = { signal, timeout: RENEW_MS }
+    const up = (await driver.status(options)).members.filter(({ state }) => state !== 'down')
+    const question = { type: 'isOriginal', target: archive.target } as const
+    const answers = up.map(({ node }) => driver.nodes.ask(node, question, options).catch(() => false))
+    return (await Promise.all(answers)).some((answer) => answer !== false)
+  }
+
+  #refuse(reason: string): never {
+    this.settle('copy')
+    throw new TroupeError(
+      'WRONG_CLUSTER',
+      `this data directory ${reason} ${this.#ports.archive.target}, so it counts as a copy, and writes and deletes nothing there: give it a target of its own. If it has the real data, stop the other cluster, and run \`troupe backup --take-over\``,
+    )
+  }
+}
+
+/** Lets a cluster that counts as a copy write the next mark. Resolves with whether one of its nodes has begun that. */
+export async function takeOver(ports: TimePorts & MapPorts, cluster: number, timeout: Millis): Promise<boolean> {
+  const { driver, clock } = ports
+  const { stored, revision } = await readMarks(driver)
+  await storeMarks(driver, { ...stored, cluster, takesOver: true }, revision)
+  for (const end = clock.now() + timeout; clock.now() < end; await pause(ports, WATCH_MS / 4))
+    if ((await readMarks(driver)).stored.takesOver !== true) return true
+  return false
+}
+
+async function readMarks(driver: MapPorts['driver']) {
+  const found = await driver.maps.get(CATALOGUE, KEY, { timeout: RENEW_MS })
+  const { value } = found
+  const stored = value && !isLost(value) ? (new ValueCodec().decode(value) as Stored) : {}
+  return { stored, revision: found.value === undefined ? 0n : found.revision }
+}
+
+function storeMarks(driver: MapPorts['driver'], stored: Stored, ifRevision: bigint): Promise<unknown> {
+  return driver.maps.set(CATALOGUE, KEY, new ValueCodec().encode(stored), { ifRevision, timeout: RENEW_MS })
+}
+
+/** 0 for a missing or damaged mark. */
+function countOf(mark: string): number {
+  return Number.parseInt(mark, 10) || 0
+}
