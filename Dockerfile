@@ -17,7 +17,9 @@ COPY --from=build /opt/troupe/node_modules /opt/troupe/node_modules
 RUN install -d -o 1000 -g 1000 /data
 # A node that listens on 0.0.0.0 refuses to start without TROUPE_SECRET.
 # TROUPE_CONNECT leads the other commands to this node, as in `docker exec NAME troupe status`.
+# In production, a node refuses the unnamed volume that a container gets if nobody mounts one at /data.
 ENV PATH=/opt/troupe/node_modules/.bin:$PATH \
+    NODE_ENV=production \
     TROUPE_DATA_DIR=/data \
     TROUPE_LISTEN=0.0.0.0:7400 \
     TROUPE_HTTP=0.0.0.0:7480 \

@@ -8,7 +8,6 @@ import type { Level } from '../native/format/command/level.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
 import { tellDataPlace } from './disk/data-place.ts'
 import type { Invitation } from './disk/directory-lock.ts'
-import { warnOfVanishingData } from './disk/vanishing-data.ts'
 import type { Engine, EngineSettings } from './engine/engine.ts'
 import { isStoppedHost, type Reached, reachNode } from './engine/sharing.ts'
 import { startThreadedEngine } from './engine/threaded-engine.ts'
@@ -127,7 +126,6 @@ export class LocalNode {
     }
     this.own = reached.own
     tellDataPlace(this.#settings, this.#log)
-    warnOfVanishingData(this.#settings, this.#log)
     if (!this.#closing.signal.aborted) for (const listener of this.#onOwn) listener()
     const { failed } = reached.own.engine
     if (failed.aborted) this.#fail(failed.reason)

@@ -13,6 +13,7 @@ import type { Connect } from '../native/client/route/links.ts'
 import { isDiskFull } from '../native/engine/host/disk-error.ts'
 import { endDeadLeases, LeaseFile } from './disk/lease-notes.ts'
 import { openNoteFile } from './disk/note-file.ts'
+import { refuseVanishingData } from './disk/vanishing-data.ts'
 import { exitCodeOf } from './engine/engine.ts'
 import { bugMessage } from './engine/message.ts'
 import { shareOf } from './engine/sharing.ts'
@@ -40,6 +41,7 @@ interface NodeParts {
 }
 
 export function nodeStart(settings: Settings, log: ProcessLog, onFatal: OnFatal = reportFatal): Start {
+  refuseVanishingData(settings, process.env)
   const counting = startCounting()
   const node = new LocalNode(settings, log, counting.memory)
   const parts: NodeParts = { node, counting, onFatal }

@@ -1,4 +1,4 @@
-import { afterAll, afterEach, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, describe, expect, test, vi } from 'vitest'
 import { type RedisOptions, redis } from '../../src/adapter/redis/redis.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
@@ -143,6 +143,40 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     const server = await start('--maxmemory-policy', 'allkeys-lru')
     const refusal = { code: 'UNSUPPORTED', message: expect.stringContaining('maxmemory-policy noeviction') }
     await expect(connect(server.address)).rejects.toMatchObject(refusal)
+  })
+
+  test.each([
+    ['has `appendonly no`', ['--appendonly', 'no']],
+    ['hides its setting', ['--rename-command', 'info', '']],
+  ])('in production, a Redis that %s takes messages and records only with `durability`', async (reason, words) => {
+    const server = await start(...words)
+    await (await connect(server.address, { prefix: 'test:' })).queue(jobs).send(0)
+    vi.stubEnv('NODE_ENV', 'production')
+    ends.push(() => vi.unstubAllEnvs())
+    const troupe = await connect(server.address)
+    const refusal = { code: 'UNSUPPORTED', message: expect.stringContaining(reason) }
+    await expect(troupe.queue(jobs).sendAll([1, 2])).rejects.toMatchObject(refusal)
+    await expect(troupe.topic(defineTopic('news')).publish(1)).rejects.toMatchObject(refusal)
+    await troupe.map(notes).set('a cache', 'works')
+    const accepting = (await connect(server.address, { durability: 'memory' })).queue(jobs)
+    await accepting.send(3)
+    expect((await accepting.stats()).waiting).toBe(1)
+  })
+
+  test('in production, a health check notices that `appendonly` was turned off or on', async () => {
+    const server = await start()
+    vi.stubEnv('NODE_ENV', 'production')
+    ends.push(() => vi.unstubAllEnvs())
+    const driver = redis(server.address)
+    const troupe = await open({ driver })
+    ends.push(() => troupe.close())
+    await troupe.queue(jobs).send(1)
+    server.control('config', 'set', 'appendonly', 'no')
+    await driver.ping?.({})
+    await expect(troupe.queue(jobs).send(2)).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+    server.control('config', 'set', 'appendonly', 'yes')
+    await driver.ping?.({})
+    await troupe.queue(jobs).send(3)
   })
 
   test('`allowEviction` accepts a Redis that may delete any key', async () => {

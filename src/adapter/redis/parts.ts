@@ -6,6 +6,7 @@ import type { RedisBatches } from './batches.ts'
 import type { RedisLink } from './link.ts'
 import type { RedisKeys } from './names.ts'
 import type { RedisNotifier } from './notifier.ts'
+import type { Settings } from './settings.ts'
 import type { RedisSweeper } from './sweeper.ts'
 
 export interface RedisParts {
@@ -16,4 +17,5 @@ export interface RedisParts {
   readonly sweeper: RedisSweeper
   readonly starts: WatchStarts
   readonly receipt: () => Receipt
+  readonly settings: Pick<Settings, 'refuseLoss'>
 }

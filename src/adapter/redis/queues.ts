@@ -46,6 +46,7 @@ export class RedisQueues implements Queues {
   }
 
   async send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
+    this.#parts.settings.refuseLoss()
     const given = argumentsOf(message)
     const { timeout = DEFAULT_TIMEOUT_MS } = options
     const end = performance.now() + timeout

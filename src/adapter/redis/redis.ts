@@ -1,6 +1,6 @@
 /** Provides `redis()`, the driver for Redis. */
 
-import { badArgument, checkFlag, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, checkChoice, checkFlag, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Connection, FacetDriver, Facets, Receipt } from '../../contract/contract.ts'
 import { listAddresses, urlOf } from '../shared/addresses.ts'
 import { badAddress, hasBrokenLogin, warnOfUnusedTls } from '../shared/server-url.ts'
@@ -35,6 +35,8 @@ export interface RedisOptions extends RedisLogin {
   readonly sentinel?: RedisSentinel
   /** Accepts any `maxmemory-policy`, although Redis may then delete parts of queues, topics and maps. Default false. */
   readonly allowEviction?: boolean
+  /** Accepts messages and records in production, although Redis lacks `appendonly yes` or hides that setting. */
+  readonly durability?: 'memory'
 }
 
 /** The facets that Redis supports, and the features that it lacks. */
@@ -75,6 +77,7 @@ const OPTIONS: ReadonlySet<string> = new Set([
   'cluster',
   'sentinel',
   'allowEviction',
+  'durability',
 ])
 const SENTINEL_OPTIONS: ReadonlySet<string> = new Set<keyof RedisSentinel>(['name', 'username', 'password'])
 
@@ -87,11 +90,12 @@ const SENTINEL_OPTIONS: ReadonlySet<string> = new Set<keyof RedisSentinel>(['nam
  */
 export function redis(addresses: string | readonly string[], options: RedisOptions = {}): RedisDriver {
   refuseUnknownOptions('redis', options, OPTIONS)
-  const { prefix = 'troupe:', cluster, sentinel, allowEviction = false, ...login } = options
+  const { prefix = 'troupe:', cluster, sentinel, allowEviction = false, durability, ...login } = options
   if (typeof prefix !== 'string' || !/^[!-z|~]{0,255}$/.test(prefix)) {
     throw badArgument('prefix', "printable ASCII without spaces and braces, such as 'shop:'", prefix)
   }
   checkFlag('allowEviction', allowEviction)
+  if (durability !== undefined) checkChoice('durability', durability, ['memory'])
   if (sentinel !== undefined) checkSentinel(sentinel, cluster)
   const urls = urlsOf(addresses)
   warnOfUnusedTls(urls, 'rediss:', login.tls)
@@ -101,13 +105,13 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
   )
   const link = new RedisLink({ ...login, addresses: urls, isCluster, sentinel, scripts })
   const names = new RedisKeys(prefix)
-  const settings = new Settings(link, allowEviction)
+  const settings = new Settings(link, allowEviction, durability === 'memory')
   const batches = new RedisBatches(link)
   const runner = new QueueScripts(link, names, batches)
   const notifier = new RedisNotifier(link)
   const receipt = (): Receipt => settings.receipt
   const sweeper = new RedisSweeper(link, names)
-  const parts: RedisParts = { link, names, batches, notifier, sweeper, receipt, starts: new WatchStarts() }
+  const parts: RedisParts = { link, names, batches, notifier, sweeper, receipt, settings, starts: new WatchStarts() }
   const maps = new RedisMaps(parts)
   const queues = new RedisQueues(parts, runner)
   const topics = new RedisTopics(parts)

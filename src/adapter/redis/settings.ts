@@ -3,6 +3,7 @@
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Receipt } from '../../contract/contract.ts'
+import { isProduction } from '../../platform/system/hosting.ts'
 import { warn } from '../shared/warning.ts'
 import type { Client } from './connect.ts'
 import type { RedisLink } from './link.ts'
@@ -18,10 +19,23 @@ export class Settings {
   receipt: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'memory' }
   readonly #link: RedisLink
   readonly #allowsEviction: boolean
+  readonly #needsLog: boolean
+  /** Why a restart of Redis may lose messages and records. */
+  #lack: string | undefined
 
-  constructor(link: RedisLink, allowsEviction: boolean) {
+  constructor(link: RedisLink, allowsEviction: boolean, allowsMemory: boolean) {
     this.#link = link
     this.#allowsEviction = allowsEviction
+    this.#needsLog = !allowsMemory && isProduction(process.env)
+  }
+
+  /** Throws in production if Redis would keep a message or a record only in memory. Maps may be caches. */
+  refuseLoss(): void {
+    if (this.#lack === undefined) return
+    throw new TroupeError(
+      'UNSUPPORTED',
+      `Redis ${this.#lack}, so a restart may lose messages and records, which production does not allow: set \`appendonly yes\` and allow the command INFO, or accept the loss with \`redis(url, { durability: 'memory' })\``,
+    )
   }
 
   /**
@@ -40,6 +54,7 @@ export class Settings {
       }
       if (!this.#allowsEviction && !info.includes('maxmemory_policy:')) warnOfPolicy()
       this.#checkPolicy(info)
+      if (this.#needsLog) this.#noteLog([info, ...(await this.#infosOfPrimaries(signal))])
       if (/aof_enabled:1/.test(info)) this.receipt = { ...this.receipt, durability: await this.#syncs(signal) }
     })
   }
@@ -47,13 +62,23 @@ export class Settings {
   /** Rejects unless each primary answers and accepts writes, and if an operator has allowed one to delete keys. */
   ping(options: CallOptions): Promise<void> {
     return this.#link.calls.run(options, async (signal) => {
-      const infos = [await this.#infoOf(undefined, signal)]
-      for (const route of this.#link.servers.primaries) infos.push(await this.#infoOf(route, signal))
+      const infos = [await this.#infoOf(undefined, signal), ...(await this.#infosOfPrimaries(signal))]
+      if (this.#needsLog) this.#noteLog(infos)
       for (const info of infos) this.#checkPolicy(info)
       if (infos.some((info) => info.includes('role:slave') && !info.includes('cluster_enabled:1'))) {
         throw new TroupeError('UNREACHABLE', 'this Redis is a replica: check that the address leads to the primary')
       }
     })
+  }
+
+  #noteLog(infos: readonly string[]): void {
+    const info = infos.find((text) => !text.includes('aof_enabled:1'))
+    if (info === undefined) this.#lack = undefined
+    else this.#lack = info.includes('aof_enabled:0') ? 'has `appendonly no`' : 'hides its setting `appendonly`'
+  }
+
+  #infosOfPrimaries(signal: AbortSignal): Promise<string[]> {
+    return Promise.all(Array.from(this.#link.servers.primaries, (route) => this.#infoOf(route, signal)))
   }
 
   /** The policies `volatile-…` delete only keys with an expiry of Redis. The driver gives one only to hints. */

@@ -57,7 +57,8 @@ export class RedisTopics implements Topics {
     { key, payload, headers }: OutgoingRecord,
     options: CallOptions,
   ): Promise<Published> {
-    const { link, names, batches, receipt } = this.#parts
+    const { link, names, batches, receipt, settings } = this.#parts
+    settings.refuseLoss()
     const { name, rules } = topic
     const partition = key === '' ? this.#records++ % rules.partitions : partitionOf(key, rules.partitions)
     const shared = { script: TOPIC_SCRIPTS.publish, key: names.topic(name), first: rulesText(rules) }

@@ -332,7 +332,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
   durability: {
     kind: 'text',
     type: "'disk' | 'os' | 'memory'",
-    default: "'disk' with `dataDir`, else 'memory'",
+    default: "'disk' with `dataDir`, else 'memory', which you must set yourself in production",
     variable: 'TROUPE_DURABILITY',
     meaning:
       'Where a majority of the replicas must have a write before it is acknowledged: on their disks, in the caches of their operating systems, or in the memory of their processes.',

@@ -32,7 +32,7 @@ import {
  * its consequences.
  */
 export interface OpenOptions extends LogOptions {
-  /** The directory for the node's data. Default: none, the data is only in memory. */
+  /** The directory for the node's data. Default: none, the data is only in memory, which production refuses. */
   readonly dataDir?: string
   /**
    * The address `host:port` on which this node serves other nodes and clients. Default: none, or with `join`
@@ -97,7 +97,7 @@ export interface OpenOptions extends LogOptions {
   readonly tlsAuthority?: string
   /**
    * Where an acknowledged write is, on a majority of the replicas. Default `'disk'` with `dataDir`, otherwise
-   * `'memory'`.
+   * `'memory'`, which a program in production must set itself.
    */
   readonly durability?: Durability
   /** The number of shards, 1 to 1,024, which is fixed when the cluster is created. Default 16. */
@@ -250,6 +250,8 @@ export type Settings = {
 } & {
   /** False: the Troupe has only what `driver` or `drivers` name. */
   readonly hasEngine: boolean
+  /** Whether `durability: 'memory'` was given, and is not just the default without `dataDir`. */
+  readonly choosesMemory: boolean
 }
 
 export type Environment = Readonly<Record<string, string | undefined>>
@@ -433,7 +435,8 @@ function settle(given: Given): Settings {
   const { memory, ...values } = Object.fromEntries(NAMES.map((name) => [name, given[name] ?? defaults[name]]))
   const { driver, drivers } = given
   const combined = driver && drivers && { driver: undefined, drivers: withRest(drivers, driver) }
-  return { ...values, ...combined, memoryMb: memory ?? given.memoryMb, hasEngine: driver === undefined } as Settings
+  const facts = { hasEngine: driver === undefined, choosesMemory: given.durability === 'memory' }
+  return { ...values, ...combined, memoryMb: memory ?? given.memoryMb, ...facts } as Settings
 }
 
 /** Whether the code sets an option of Troupe's own engine. Those of the server count unless `driver` is set. */

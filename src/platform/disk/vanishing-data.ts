@@ -1,83 +1,42 @@
-/** Recognises hosting platforms by their variables, and warns if one of them will delete the data directory. */
+/** Keeps a node in production from acknowledging writes that the next restart or deploy would lose. */
 
 import { readFileSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { isBucket } from '../../api/runtime/backup-option.ts'
 import type { Environment, Settings } from '../../api/runtime/options.ts'
-import type { Log } from '../../telemetry/log/log.ts'
-import { processWide } from '../system/process-wide.ts'
+import { invalidArgument } from '../../base/argument.ts'
+import { KINDS } from '../../contract/middleware/drivers.ts'
+import { isProduction, type Platform, platformOf } from '../system/hosting.ts'
 
-interface Platform {
-  readonly name: string
-  /** Whether the variables are those of the platform, or of its emulator. */
-  readonly matches: (environment: Environment) => unknown
-  /** The mounts beside `/` that the platform deletes. Any other mount may be a volume. */
-  readonly temporary?: readonly string[]
-  readonly remedy: string
-}
+/** An `emptyDir` of Kubernetes, and the unnamed volumes that containerd, Docker and Podman make for `VOLUME`. */
+const TEMPORARY_SOURCE = /\/kubernetes\.io~empty-dir\/|\/volumes\/[\da-f]{64}(\/_data)?$/
+const REMOTE_TYPE = /^(nfs|fuse|cifs|9p|virtiofs)/
 
-const DATABASE = 'keep the data in PostgreSQL'
-const VOLUME = `put \`dataDir\` on a volume, or ${DATABASE}`
-const CLUSTER = 'put `dataDir` on a volume, or run a cluster whose `backup` has `restore=automatic`'
-
-/** The first match counts, because some platforms run on Lambda or Kubernetes, and pass their variables on. */
-const PLATFORMS: readonly Platform[] = [
-  { name: 'Vercel', matches: (all) => all.VERCEL_REGION, temporary: ['/tmp'], remedy: DATABASE },
-  { name: 'AWS Lambda', matches: (all) => all.AWS_LAMBDA_FUNCTION_NAME, temporary: ['/tmp'], remedy: DATABASE },
-  { name: 'Heroku', matches: (all) => all.DYNO, temporary: ['/app', '/tmp'], remedy: DATABASE },
-  { name: 'Cloud Run', matches: (all) => all.K_SERVICE && !all.KUBERNETES_SERVICE_HOST, remedy: DATABASE },
-  { name: 'Railway', matches: (all) => all.RAILWAY_REPLICA_ID, remedy: VOLUME },
-  { name: 'Render', matches: (all) => all.RENDER_INSTANCE_ID, remedy: VOLUME },
-  { name: 'Fly.io', matches: (all) => all.FLY_MACHINE_ID, remedy: CLUSTER },
-  { name: 'Amazon ECS', matches: (all) => all.AWS_EXECUTION_ENV?.startsWith('AWS_ECS_'), remedy: CLUSTER },
-  { name: 'Kubernetes', matches: (all) => all.KUBERNETES_SERVICE_HOST, remedy: CLUSTER },
-]
-
-/** The variables of the emulators of AWS SAM, the Serverless Framework, Netlify and Firebase. */
-const EMULATORS = ['AWS_SAM_LOCAL', 'IS_OFFLINE', 'IS_LOCAL', 'NETLIFY_DEV', 'FUNCTIONS_EMULATOR']
-
-type DataSettings = Pick<Settings, 'dataDir' | 'join' | 'backup'>
-
-/** Logs `DATA_DIR_TEMPORARY`, at most once in a process. The data directory must exist. */
-export function warnOfVanishingData(settings: DataSettings, log: Pick<Log, 'add'>): void {
-  const state = processWide('vanishing-data', () => ({ hasWarned: false }))
-  const message = state.hasWarned ? undefined : vanishingData(settings, process.env, readMounts)
-  if (message === undefined) return
-  state.hasWarned = true
-  log.add({ level: 'warn', module: 'disk', code: 'DATA_DIR_TEMPORARY', message })
-}
-
-/**
- * Says why the data will vanish. Undefined if it is protected, or if that cannot be known.
- *
- * @param mounts returns the text of Linux's `/proc/self/mountinfo`
- */
-export function vanishingData(
-  { dataDir, join: peers, backup }: DataSettings,
+/** @param mounts returns the text of Linux's `/proc/self/mountinfo` */
+export function refuseVanishingData(
+  settings: Settings,
   environment: Environment,
-  mounts: () => string,
-): string | undefined {
-  const platform = PLATFORMS.find(({ matches }) => matches(environment))
-  if (dataDir === undefined || platform === undefined || isEmulated(environment)) return
-  const vanishes = (path: string): boolean => isTemporary(realPathOf(resolve(path)), mounts(), platform)
-  if (!vanishes(dataDir)) return
-  if (
-    peers.length > 0 &&
-    backup?.restores === true &&
-    !backup.isCopy &&
-    (isBucket(backup.target) || !vanishes(backup.target))
+  mounts: () => string = readMounts,
+): void {
+  const { dataDir, backup, drivers } = settings
+  if (!isProduction(environment) || settings.choosesMemory || KINDS.every((kind) => drivers?.[kind])) return
+  if (settings.roles === 'automatic' && settings.join.length > 0) return
+  const platform = platformOf(environment)
+  const lasts = (path: string): boolean => !isTemporary(realPathOf(resolve(path)), mounts(), platform)
+  if (dataDir !== undefined && lasts(dataDir)) return
+  if (backup?.restores === true && !backup.isCopy && (isBucket(backup.target) || lasts(backup.target))) return
+  const loss =
+    dataDir === undefined
+      ? 'this node would keep its data only in memory'
+      : `${platform?.name ?? 'the system'} deletes the data directory ${dataDir} when it replaces this instance`
+  const volume = platform?.isDiskless ? '' : 'put `dataDir` (or TROUPE_DATA_DIR) on a lasting disk or a named volume, '
+  throw invalidArgument(
+    `${loss}, which production does not allow: ${volume}keep the data in PostgreSQL, or set a lasting \`backup\` with \`restore=automatic\`. To accept the loss, set \`durability: 'memory'\` (or TROUPE_DURABILITY=memory). See docs/guide/operate/platforms.md`,
   )
-    return
-  return `${platform.name} deletes the data directory ${dataDir} when it replaces this instance: ${platform.remedy}. See docs/guide/operate/platforms.md`
-}
-
-function isEmulated(environment: Environment): boolean {
-  // `vercel dev` names this region.
-  return environment.VERCEL_REGION === 'dev1' || EMULATORS.some((variable) => environment[variable])
 }
 
 /** Whether a path is known to end with the instance. */
-function isTemporary(path: string, mounts: string, { temporary = [] }: Platform): boolean {
+function isTemporary(path: string, mounts: string, platform: Platform | undefined): boolean {
   // A later mount hides an earlier one at the same place.
   const mount = mounts
     .split('\n')
@@ -87,7 +46,10 @@ function isTemporary(path: string, mounts: string, { temporary = [] }: Platform)
     .at(-1)
   if (mount === undefined) return false
   const { place, source, type } = mount
-  return place === '/' || temporary.includes(place) || type === 'tmpfs' || source.includes('/kubernetes.io~empty-dir/')
+  if (type === 'tmpfs' || type === 'ramfs' || TEMPORARY_SOURCE.test(source)) return true
+  // An overlay at the root is the writable layer of a container.
+  if (place === '/') return platform !== undefined || type === 'overlay'
+  return platform?.isDiskless === true && !REMOTE_TYPE.test(type)
 }
 
 function parseMount(line: string): Readonly<Record<'source' | 'place' | 'type', string>> {

@@ -36,6 +36,7 @@ export interface Engine {
 type ForProgram =
   | 'drivers'
   | 'hasEngine'
+  | 'choosesMemory'
   | 'driver'
   | 'entities'
   | 'workflows'

@@ -204,6 +204,7 @@ describe('parseOptions', () => {
       driver: undefined,
       drivers: undefined,
       hasEngine: true,
+      choosesMemory: false,
     })
   })
 

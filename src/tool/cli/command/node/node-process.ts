@@ -53,7 +53,8 @@ export class NodeProcess {
       // Start the node in a process group of its own, so that Ctrl-C reaches only `troupe dev`, which ends its nodes in
       // order. If `troupe dev` is killed, the nodes notice that their channel to it has closed.
       detached: true,
-      env: withoutPlace(process.env),
+      // These nodes are never production, even in a pod.
+      env: { ...withoutPlace(process.env), NODE_ENV: 'test' },
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
     this.#child = child

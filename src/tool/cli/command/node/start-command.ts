@@ -9,6 +9,7 @@ import { checkedDuration } from '../../../../base/duration.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { aborted } from '../../../../call/aborts.ts'
+import { refuseVanishingData } from '../../../../platform/disk/vanishing-data.ts'
 import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
 import { ProcessLog } from '../../../../platform/log/process-log.ts'
 import { readSettings, warnOfSettings } from '../../../../platform/settings.ts'
@@ -86,6 +87,7 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   // Ignore TROUPE_CONNECT and TROUPE_ENGINE, which are for other commands in the same shell.
   const environment = { ...terminal.environment, TROUPE_CONNECT: undefined, TROUPE_ENGINE: undefined }
   const settings = readSettings(optionsOf(line, environment), environment)
+  refuseVanishingData(settings, environment)
   const stopMs =
     line.milliseconds('stop-timeout') ??
     checkedDuration('POD_STOP_TIMEOUT', terminal.environment.POD_STOP_TIMEOUT || DEFAULT_DRAIN_MS)
