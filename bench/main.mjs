@@ -89,7 +89,7 @@ Options
                        ratios. With --embedded: BullMQ on Redis, and a queue in PostgreSQL (SKIP LOCKED)
   --system NAME,…      measures only these: troupe, floor, redis, etcd, nats, rabbitmq; embedded, inline, disk, append,
                        bullmq, postgres; redis-3, which has two replicas, syncs each write and waits for one replica;
-                       troupe-secret, whose connections are encrypted
+                       secret, which is Troupe with a secret and so with TLS
   --sync-ms 2          makes each sync of Troupe and Redis so much slower, as on a cloud volume. Needs a C compiler
   --sampled 0.01       with --against: both clients trace their requests of ten calls with OpenTelemetry's SDK, and
                        record this share of them
@@ -128,7 +128,7 @@ const BESIDE_JOB_QUEUES = {
 }
 const SYSTEMS = ['troupe', 'floor', 'redis', 'etcd', 'nats', 'rabbitmq']
 const KNOWN = {
-  systems: [...SYSTEMS, ...EMBEDDED.systems, ...BESIDE_JOB_QUEUES.systems, 'redis-3', 'troupe-secret', 'before'],
+  systems: [...SYSTEMS, ...EMBEDDED.systems, ...BESIDE_JOB_QUEUES.systems, 'redis-3', 'secret', 'before'],
   workloads: [...WORKLOADS, ...NEWER, ...EMBEDDED.workloads],
 }
 const TURN_CLIENT = fileURLToPath(new URL('./harness/turn-client.mjs', import.meta.url))

@@ -6,7 +6,7 @@ import { installClients } from './built.mjs'
 import { Conversation } from './conversation.mjs'
 
 /** If one of these does not start, the bench fails. Other systems are left out. */
-export const OURS = ['troupe', 'troupe-secret', 'embedded', 'inline', 'one-node', 'on-postgres', 'three-nodes']
+export const OURS = ['troupe', 'secret', 'embedded', 'inline', 'one-node', 'on-postgres', 'three-nodes']
 export const CLIENT = fileURLToPath(new URL('./client.mjs', import.meta.url))
 
 /** @typedef {import('./site.mjs').Site} Site */
@@ -61,7 +61,7 @@ function leftOut(site, name, error) {
  */
 function lastWords(site, name) {
   try {
-    return site.lastWords(name.startsWith('troupe') ? `${name}-n1` : `${name}-n0`)
+    return site.lastWords(['troupe', 'secret'].includes(name) ? `${name}-n1` : `${name}-n0`)
   } catch {
     return ''
   }

@@ -34,7 +34,7 @@ storage:
   size: 10Gi
   className: ""
 
-# To encrypt the connections of nodes and clients, set `issuer` or `secretName`.
+# The secret encrypts the connections of nodes and clients. To use certificates too, set `issuer` or `secretName`.
 tls:
   # An issuer of cert-manager.
   issuer: ""

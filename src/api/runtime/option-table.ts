@@ -179,7 +179,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none; with `join` 127.0.0.1:7400',
     variable: 'TROUPE_LISTEN',
     meaning: 'The address on which this node serves other nodes and clients. Port 0 takes a free port.',
-    cost: 'An address that other machines can reach needs a `secret`.',
+    cost: 'An address that other machines can reach needs a `secret`. Without one, the node admits only its own user.',
     read: (raw, name) => parseAddress(text(raw, name), true),
   },
   advertise: {
@@ -287,8 +287,9 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     unit: 'at least 32 bytes',
     default: 'none',
     variable: 'TROUPE_SECRET',
-    meaning: 'A text that every node and client of the cluster must know. It is never sent.',
-    cost: 'It keeps strangers out, but does not encrypt. To change it without a restart, use `secretFile`.',
+    meaning:
+      'A text that every node and client of the cluster must know. It is never sent, and encrypts their connections with TLS.',
+    cost: 'Encryption takes processor time for each frame. To change it without a restart, use `secretFile`.',
     read: secret,
   },
   secretFile: {
@@ -297,14 +298,14 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'none',
     variable: 'TROUPE_SECRET_FILE',
     meaning:
-      'The file with the secret of the cluster. Use it instead of `secret` to change the secret without a restart: the file is read again when it changes, and a second line may have the former secret, which is accepted too.',
+      'The file with the secret of the cluster. Use it instead of `secret` to change the secret without a restart: the file is read again when it changes, and a second line may have the former secret, which is accepted too. A comment is refused.',
     cost: 'When the secret changes, connections with the former one are opened again, which takes some milliseconds.',
     read: text,
   },
   tlsCertificate: {
     kind: 'text',
     type: 'path',
-    default: 'none (no encryption)',
+    default: 'none',
     variable: 'TROUPE_TLS_CERTIFICATE',
     meaning:
       'The file with the certificate of this process, in PEM format. All connections between nodes and clients then use TLS 1.3. It needs `tlsKey` and `tlsAuthority`. The files are read again when they change.',

@@ -79,7 +79,10 @@ export interface OpenOptions extends LogOptions {
    * namespaces can use the same names for everything. With `'*'`, lists show all namespaces. Default: none.
    */
   readonly namespace?: string
-  /** A text of at least 32 bytes that every node and client of the cluster must know. It is never sent. */
+  /**
+   * A text of at least 32 bytes that every node and client of the cluster must know. It is never sent, and encrypts
+   * their connections with TLS.
+   */
   readonly secret?: string
   /**
    * The file with the secret, instead of `secret`. It is read again when it changes. A second line may have the former
@@ -88,7 +91,7 @@ export interface OpenOptions extends LogOptions {
   readonly secretFile?: string
   /**
    * The file with the certificate of this process, in the format PEM. All connections then use TLS, and both sides need
-   * a certificate. The three files are read again when they change. Default: none, nothing is encrypted.
+   * a certificate. The three files are read again when they change. Default: none.
    */
   readonly tlsCertificate?: string
   /** The file with the private key of `tlsCertificate`. */

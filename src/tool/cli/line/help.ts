@@ -24,7 +24,7 @@ Commands connect to the addresses in --connect, else in TROUPE_CONNECT, else to 
 127.0.0.1:7401, 7402 and 7403, else to 'troupe start' at 127.0.0.1:7400.
 If the cluster has a secret, set TROUPE_SECRET. There is no option for it: other users could read the command line.
 --secret-file, or TROUPE_SECRET_FILE, names a file with the secret.
-If the cluster uses TLS, all commands need a certificate: --tls-certificate, --tls-key and --tls-authority name its
+If the cluster has certificates, all commands need one: --tls-certificate, --tls-key and --tls-authority name its
 files, or TROUPE_TLS_CERTIFICATE, TROUPE_TLS_KEY and TROUPE_TLS_AUTHORITY.
 
 --engine URL, or TROUPE_ENGINE, names another engine instead of nodes: postgres://, redis://, rediss://, kafka://,

@@ -3,7 +3,7 @@
 import { PACKAGE } from '../harness/built.mjs'
 import { connectFrom, serveFrom } from './troupe.mjs'
 
-export const name = 'troupe-secret'
+export const name = 'secret'
 export { missing, workloads } from './troupe.mjs'
 
 const SECRET = 'the secret of a cluster that is measured'
