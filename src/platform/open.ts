@@ -27,7 +27,7 @@ import { loadOpenTelemetry } from './otel/otel.ts'
 import { type ProgramMeters, processUsage, startCounting } from './otel/thread-meters.ts'
 import { keepAlive, programPorts } from './program-ports.ts'
 import { startRenewerThread, ThreadRenewer } from './renewer/thread-renewer.ts'
-import { readSettings, warnOfSettings } from './settings.ts'
+import { checkEnvironment, readSettings } from './settings.ts'
 import { type Early, openEarly, openFully, type Start, whenConnected } from './start.ts'
 import { detach } from './system/async-context.ts'
 import { RealScheduler } from './system/clock.ts'
@@ -147,7 +147,7 @@ function settingsOf(options: AnyOptions): Settings {
 
 function startOf(settings: Settings, hooks: OpenHooks): Start {
   const log = new ProcessLog(settings)
-  warnOfSettings(settings, log)
+  checkEnvironment(settings, log)
   const { driver, drivers } = settings
   if (driver !== undefined) return driverStart(driver, settings, log)
   if (drivers === undefined || settings.hasEngine) return engineStart(settings, log, hooks)

@@ -1,7 +1,8 @@
-/** Turns options and variables into the settings of this process, and warns of those that look like mistakes. */
+/** Turns options and variables into the settings of this process, and refuses those that look like mistakes. */
 
 import { resolve } from 'node:path'
 import { type Environment, parseOptions, type Settings } from '../api/runtime/options.ts'
+import { badArgument } from '../base/argument.ts'
 import type { Log } from '../telemetry/log/log.ts'
 import { secretsOf } from './network/secret-file.ts'
 import { COMMAND } from './system/command.ts'
@@ -31,19 +32,14 @@ export function readSettings(options: Parameters<typeof parseOptions>[0], enviro
   }
 }
 
-/** Warns of likely mistakes. It also reads the file of the secret, so that a wrong one fails before anything has started. */
-export function warnOfSettings(settings: Settings, log: Log): void {
-  const warn = (code: string, message: string): void => log.add({ level: 'warn', module: 'program', code, message })
+/** Refuses variables that would put the data in another place than was meant, and a wrong secret, before anything has started. */
+export function checkEnvironment(settings: Settings, log: Log): void {
   if (Object.keys(process.env).some((name) => OF_UTF_16.test(name)))
-    warn('VARIABLE_IGNORED', 'the file of variables is in UTF-16, so Node has read none of them: save it as UTF-8')
-  for (const name of unusualPaths(process.env))
-    warn(
-      'PATH_UNUSUAL',
-      `${name} has a quote, a comment or a variable, which becomes a part of the folder's name: write the plain path`,
-    )
-  if (secretsOf(settings).some((secret) => UNUSUAL_SECRET.test(new TextDecoder().decode(secret))))
-    warn(
-      'SECRET_UNUSUAL',
-      'the secret has quotes, blanks or a comment. Each character counts: remove them on all nodes and clients',
-    )
+    throw badArgument('the file of variables', 'saved as UTF-8, or Node reads none of them', 'UTF-16')
+  for (const [name, path] of unusualPaths(process.env))
+    throw badArgument(name, 'a path without quotes, comments and variables, or a folder that exists', path)
+  if (!secretsOf(settings).some((secret) => UNUSUAL_SECRET.test(new TextDecoder().decode(secret)))) return
+  const message =
+    'the secret has quotes, blanks or a comment. Each character counts: remove them on all nodes and clients'
+  log.add({ level: 'warn', module: 'program', code: 'SECRET_UNUSUAL', message })
 }

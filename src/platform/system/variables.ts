@@ -38,12 +38,11 @@ function cleanValue(name: string, text: string): string {
 }
 
 /** Returns the variables for new folders whose values still have a part that a shell would have removed or replaced. */
-export function unusualPaths(environment: Environment): readonly string[] {
+export function unusualPaths(environment: Environment): readonly (readonly [name: string, path: string])[] {
   const clean = cleanEnvironment(environment)
-  return ['TROUPE_DATA_DIR', 'TROUPE_BACKUP'].filter((name) => {
-    const path = clean[name] ?? ''
-    return /^[$%"'`“‘]|\s#/.test(path) && !isInUse(path)
-  })
+  return ['TROUPE_DATA_DIR', 'TROUPE_BACKUP']
+    .map((name) => [name, clean[name] ?? ''] as const)
+    .filter(([, path]) => /^[$%"'`“‘]|\s#/.test(path) && !isInUse(path))
 }
 
 /** Replaces `~` at the start of a path with the home folder. */

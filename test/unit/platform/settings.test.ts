@@ -5,7 +5,7 @@ import { homedir, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
 import { secretOf } from '../../../src/platform/network/secret-file.ts'
-import { readSettings, warnOfSettings } from '../../../src/platform/settings.ts'
+import { checkEnvironment, readSettings } from '../../../src/platform/settings.ts'
 import { cleanEnvironment } from '../../../src/platform/system/variables.ts'
 import { Log } from '../../../src/telemetry/log/log.ts'
 
@@ -26,7 +26,7 @@ function changed(name: (name: string) => string, value: (value: string) => strin
 
 function warningsOf(options: Parameters<typeof readSettings>[0]): unknown[] {
   const codes: unknown[] = []
-  warnOfSettings(readSettings(options, {}), new Log({ wallTime: () => 0 }, ({ code }) => codes.push(code)))
+  checkEnvironment(readSettings(options, {}), new Log({ wallTime: () => 0 }, ({ code }) => codes.push(code)))
   return codes
 }
 
@@ -100,19 +100,27 @@ test.each([
   expect(() => warningsOf({ secretFile })).toThrow(`line ${line} of ${secretFile} has a comment: remove it`)
 })
 
-test.each(['Disk #2', 'Disk # 2/b', '$HOME/b', '"b', '“b”'])('the path %s stays whole, and gets a warning', (path) => {
+test.each(['Disk #2', 'Disk # 2/b', '$HOME/b', '"b', '“b”'])('the new path %s is refused', (path) => {
   vi.stubEnv('TROUPE_BACKUP', `${path}?key=k`)
   onTestFinished(() => void vi.unstubAllEnvs())
-  expect(readSettings({}, process.env).backup).toMatchObject({ target: path, key: 'k' })
-  expect(warningsOf({})).toEqual(['PATH_UNUSUAL'])
+  expect(() => warningsOf({})).toThrow(/TROUPE_BACKUP`? must be a path without quotes/)
+})
+
+test('a folder with an unusual name is used once it exists', () => {
+  const target = join(scratch, 'Disk #2')
+  mkdirSync(target)
+  vi.stubEnv('TROUPE_BACKUP', `${target}?key=k`)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(readSettings({}, process.env).backup).toMatchObject({ target, key: 'k' })
+  expect(warningsOf({})).toEqual([])
 })
 
 test('a variable that has only a comment is not set', () => {
   expect(readSettings({}, { TROUPE_DATA_DIR: ' # none yet' }).dataDir).toBeUndefined()
 })
 
-test('a file of variables in UTF-16 gets a warning', () => {
+test('a file of variables in UTF-16 is refused', () => {
   vi.stubEnv('\ufffd\ufffdT', '1')
   onTestFinished(() => void vi.unstubAllEnvs())
-  expect(warningsOf({})).toEqual(['VARIABLE_IGNORED'])
+  expect(() => warningsOf({})).toThrow('must be saved as UTF-8')
 })

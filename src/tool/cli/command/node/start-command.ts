@@ -12,7 +12,7 @@ import { aborted } from '../../../../call/aborts.ts'
 import { refuseVanishingData } from '../../../../platform/disk/vanishing-data.ts'
 import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
 import { ProcessLog } from '../../../../platform/log/process-log.ts'
-import { readSettings, warnOfSettings } from '../../../../platform/settings.ts'
+import { checkEnvironment, readSettings } from '../../../../platform/settings.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
 import { STOP_NOTICE_MS } from '../../../../platform/system/stop.ts'
 import { startTelemetry } from '../../../../platform/telemetry/telemetry.ts'
@@ -93,7 +93,7 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
     checkedDuration('POD_STOP_TIMEOUT', terminal.environment.POD_STOP_TIMEOUT || DEFAULT_DRAIN_MS)
   const stop = terminal.interruption()
   const log = new ProcessLog(settings)
-  warnOfSettings(settings, log)
+  checkEnvironment(settings, log)
   const telemetry = startTelemetry(settings, log)
   // Load the engine only here: other commands start faster without it.
   const { startInlineEngine } = await import('../../../../platform/engine/inline-engine.ts')
