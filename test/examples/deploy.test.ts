@@ -39,7 +39,7 @@ test('the image runs `troupe start` without a shell, and as a user who owns the 
   expect(dockerfile).toMatch(
     new RegExp(`^RUN install -d -o ${user} -g ${group} ${dataDir}$.*^VOLUME ${dataDir}$`, 'ms'),
   )
-  expect(dockerfile).toMatch(/^ +NODE_ENV=production /m)
+  expect(dockerfile).toMatch(/^ENV .* NODE_ENV=production /m)
   const { scripts } = JSON.parse(textOf('../../package.json'))
   expect(scripts).toHaveProperty([found(dockerfile, /npm run (\S+)/)])
 })

@@ -134,6 +134,21 @@ test('the owner goes on after any number of starts whose marks have not reached 
   await expectBackups(scene, archive, [next])
 })
 
+test('a start writes one mark, and reports nothing if its first write collides with that of another node', async () => {
+  const [scene, archive] = [await begin(), new MemoryArchive()]
+  const { writeNote } = archive
+  const marks: string[] = []
+  archive.writeNote = (name, text) =>
+    name.endsWith('.mark') && marks.push(text) === 1 ? Promise.reject(new Error('renamed')) : writeNote(name, text)
+  const keeper = startKeeper(scene, archive, HOURLY)
+  await scene.pass(LEASE_MS)
+  expect([new Set(marks).size, archive.numbers, keeper.logged.filter((line) => line.includes('failed'))]).toEqual([
+    1,
+    [1],
+    [],
+  ])
+})
+
 test('the owner goes on although a renewal of its dead process arrives after its start', async () => {
   const { scene, archive, keeper } = await backedUp(OFTEN)
   keeper.halt()

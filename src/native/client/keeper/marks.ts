@@ -12,7 +12,7 @@ import { pause } from '../../../call/pause.ts'
 import type { Facets } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { listingIn, markFileOf, ownerFileOf } from './history.ts'
-import { LEASE_MS, RENEW_MS, WATCH_MS } from './ownership.ts'
+import { LEASE_MS, RENEW_MS, twice, WATCH_MS } from './ownership.ts'
 import type { BackupPorts } from './ports.ts'
 import { SharedRecord } from './record.ts'
 
@@ -49,6 +49,7 @@ export class Marks {
   readonly #ports: MarkPorts
   /** A running node remembers its marks if the cluster loses their shard. */
   #stored: Stored = {}
+  #writing: Promise<void> = Promise.resolve()
   #watched = { lease: '', since: 0, renewals: -1 }
 
   constructor(ports: MarkPorts) {
@@ -66,7 +67,13 @@ export class Marks {
   }
 
   /** Writes a new mark, once in each start unless `isAgain`. The cluster must own the target. */
-  async write(signal: AbortSignal, isAgain = false): Promise<void> {
+  write(signal: AbortSignal, isAgain = false): Promise<void> {
+    const write = (): Promise<void> => this.#write(signal, isAgain)
+    this.#writing = this.#writing.then(write, write)
+    return this.#writing
+  }
+
+  async #write(signal: AbortSignal, isAgain: boolean): Promise<void> {
     const { driver, archive, random } = this.#ports
     // A restore replaces the marks, and an operator or another node may have left a request.
     const { cluster, copyOf, takesOver } = (await readMarks(driver)).stored
@@ -79,7 +86,7 @@ export class Marks {
       // The directories come first, so that a crash leaves them ahead of the target.
       if (!(await storeMarks(driver, next, seen.revision).catch(ignoreConflict))) continue
       this.#stored = next
-      await archive.writeNote(markFileOf(seen.cluster), mark)
+      await twice(this.#ports, () => archive.writeNote(markFileOf(seen.cluster), mark))
       this.hasWritten = true
       for (const name of seen.unused) await archive.remove(name)
       return

@@ -168,7 +168,7 @@ export class Ownership {
     const { clock } = this.#time
     // The times only make each text a new one.
     const text = `term ${term}, renewed at ${Math.round(clock.wallTime())} (${Math.round(clock.now())})`
-    const written = this.#twice(() => {
+    const written = twice(this.#time, () => {
       signal?.throwIfAborted()
       return this.#inTime(this.#archive.writeNote(ownerFileOf(cluster), text))
     })
@@ -184,7 +184,7 @@ export class Ownership {
   }
 
   #look(): Promise<Survey> {
-    return this.#twice(async () => {
+    return twice(this.#time, async () => {
       const begunAt = this.#time.clock.now()
       const listing = await listingOf(this.#archive)
       const read = async (cluster: number): Promise<OwnerRecord> => {
@@ -208,11 +208,11 @@ export class Ownership {
     request.catch(() => {})
     return orAborted(request, late.signal).finally(() => timer.cancel())
   }
+}
 
-  /** A request can fail because another node replaces or deletes the same record at that moment. */
-  #twice<Answer>(request: () => Promise<Answer>): Promise<Answer> {
-    return request().catch(() => pause(this.#time, RETRY_DELAY_MS).then(request))
-  }
+/** A request can fail because another node replaces or deletes the same file at that moment. */
+export function twice<Answer>(time: TimePorts, request: () => Promise<Answer>): Promise<Answer> {
+  return request().catch(() => pause(time, RETRY_DELAY_MS).then(request))
 }
 
 /** A damaged record still claims the target, with the lowest term. */
