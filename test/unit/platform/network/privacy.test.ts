@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import * as os from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
@@ -24,9 +24,8 @@ import { withSecret } from './certificate-files.ts'
 import { closing } from './closing.ts'
 import { cleanUp, cleanups, startNode, until } from './nodes.ts'
 
-vi.mock('node:os', { spy: true })
 afterEach(() => {
-  vi.mocked(os.homedir).mockReset()
+  vi.unstubAllEnvs()
   cleanUp()
 })
 
@@ -41,9 +40,13 @@ const KINDS = [
 ] as const
 
 function newHome(): string {
-  const home = mkdtempSync(join(os.tmpdir(), 'troupe-home-'))
+  const home = mkdtempSync(join(tmpdir(), 'troupe-home-'))
   cleanups.push(() => rmSync(home, { recursive: true }))
   return home
+}
+
+function setHome(home: string): void {
+  for (const name of ['HOME', 'USERPROFILE']) vi.stubEnv(name, home)
 }
 
 async function serve(answer: (socket: Socket) => void, port = 0): Promise<string> {
@@ -161,9 +164,10 @@ describe('without a secret', () => {
     ['no home folder', () => join(newHome(), 'absent')],
   ])('a client with %s is refused, and the error names the file and the remedy', async (_, homeOfClient) => {
     const node = await startNode('a')
-    // The node reads its key first.
-    vi.mocked(os.homedir).mockReturnValueOnce(newHome()).mockReturnValueOnce(homeOfClient())
-    await expect(echo(node.address)).rejects.toMatchObject({
+    // Each side reads its key when the hello of the other arrives.
+    const homes = [newHome(), homeOfClient()]
+    const address = await relayTo(node.address, () => setHome(homes.shift() ?? newHome()))
+    await expect(echo(address)).rejects.toMatchObject({
       code: 'UNAUTHENTICATED',
       message: expect.stringMatching(/only its own user.*\.troupe-http-key.*TROUPE_SECRET/),
     })
@@ -171,7 +175,7 @@ describe('without a secret', () => {
   })
 
   test('a node that cannot keep the key of its user opens no port, unless it has a secret', async () => {
-    vi.mocked(os.homedir).mockReturnValue(join(newHome(), 'absent'))
+    setHome(join(newHome(), 'absent'))
     const options = { engine: 'inline', listen: '127.0.0.1:0', logger: QUIET } as const
     await expect(open(options)).rejects.toMatchObject({ code: 'INSECURE', message: expect.stringContaining('HOME') })
     await (await open({ ...options, secret: SECRET })).close()
