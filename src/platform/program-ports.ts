@@ -8,6 +8,7 @@ import type { ProcessLog } from './log/process-log.ts'
 import type { ProgramMeters } from './otel/thread-meters.ts'
 import { tracingOf } from './otel/tracing.ts'
 import { realPorts } from './system/ports.ts'
+import { beforeTermination } from './system/termination.ts'
 import { endWatching, watchEventLoop } from './thread/watchdog.ts'
 
 /** Keeps the process alive until the Troupe is closed, so that no pending work is lost. Troupe's own timers do not keep it alive. */
@@ -37,6 +38,7 @@ type ProgramPorts = Required<
     | 'trackProcesses'
     | 'contexts'
     | 'handling'
+    | 'beforeTermination'
     | 'startThread'
   >
 > & { readonly log: ProcessLog; readonly warn: (message: string) => void }
@@ -48,6 +50,7 @@ export function programPorts(log: ProcessLog): ProgramPorts {
     trackProcesses,
     contexts: ASYNC_CONTEXTS,
     handling: () => watchEventLoop(CONTEXT, log),
+    beforeTermination,
     startThread: actorThreads(log),
     program: log.program,
     tracing: tracingOf(log.program),

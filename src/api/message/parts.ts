@@ -41,6 +41,8 @@ export interface Working {
   refuseJobs?(isRequested: (queue: string) => boolean): void
   /** Takes messages again if it works on this queue. */
   resume?(queue: string): void
+  /** Leaves the work that still runs to other programs. Without this method, `close` does that. */
+  giveBack?(): void
   drain(options: { readonly timeout: Millis }): Promise<unknown>
   close(): Promise<void>
 }

@@ -12,10 +12,13 @@ import type { Trimmer } from '../data/map/trimmer.ts'
 import { waitAtMost } from '../data/waiting.ts'
 import type { Working } from '../message/parts.ts'
 import type { ActorParts } from './actor-parts.ts'
+import type { TroupeParts } from './parts.ts'
 
 /** How long a program that closes may take to enforce the limits of the maps that it has just written. */
 const TRIM_MS: Millis = 1000
 const STATUS_MS: Millis = 500
+/** How long handlers may still finish before they are given back. */
+const GRACE_MS: Millis = 100
 
 /** The parts of a Troupe that must end with it. */
 interface Running {
@@ -33,13 +36,24 @@ export interface EndingPorts extends TimePorts {
   readonly drain?: ((timeout: Millis) => Promise<void>) | undefined
   /** Ends the engine and the threads that were started together with the driver. Called when the driver has closed. */
   readonly close?: (() => Promise<void>) | undefined
+  readonly beforeTermination?: TroupeParts['beforeTermination'] | undefined
   /** Called before the driver closes, and when it has closed. */
   readonly closing: () => void
 }
 
+/** A set that says when it gets a worker. */
+class Workers extends Set<Working> {
+  onAdded: (() => void) | undefined
+
+  override add(worker: Working): this {
+    this.onAdded?.()
+    return super.add(worker)
+  }
+}
+
 export class Ending {
   /** The workers that have not ended. */
-  readonly workers: Set<Working> = new Set()
+  readonly workers: Workers = new Workers()
   readonly #ending = new AbortController()
   readonly #closing = new AbortController()
   readonly #ports: EndingPorts
@@ -49,11 +63,16 @@ export class Ending {
   #refusesJobs = false
   #drained: Promise<void> | undefined
   #closed: Promise<void> | undefined
+  #unlisten: (() => void) | undefined
 
   /** @param running is called when the Troupe ends, because its parts need the signals of this object */
   constructor(ports: EndingPorts, running: () => Running) {
     this.#ports = ports
     this.#running = running
+    // A program without workers leaves its signals alone.
+    this.workers.onAdded = () => {
+      if (this.#closed === undefined) this.#unlisten ??= ports.beforeTermination?.(() => this.#giveBack())
+    }
   }
 
   /** Aborts when the Troupe begins to drain or close, or when its engine fails. */
@@ -132,6 +151,20 @@ export class Ending {
     await drain?.(left())
   }
 
+  /** Ends all work as an orderly stop does. The Troupe stays open, because code that holds its locks still runs. */
+  async #giveBack(): Promise<void> {
+    const workers = [...this.workers]
+    const drained = Promise.allSettled(workers.map((worker) => worker.drain({ timeout: GRACE_MS })))
+    this.end(closing())
+    // An earlier drain may have more time.
+    await waitAtMost(this.#ports, 2 * GRACE_MS, drained)
+    await Promise.allSettled(workers.flatMap((worker) => (worker.giveBack === undefined ? worker.close() : [])))
+    // Runs note the stop under the locks of their shards.
+    await this.#running().driver.settled()
+    for (const worker of workers) worker.giveBack?.()
+    await drained
+  }
+
   /** Returns the time that a last backup needs, if handlers still run when only this time is left. */
   async #reserveOf(handled: Promise<unknown>, timeout: Millis): Promise<Millis> {
     const reserveMs = lastBackupMs(timeout)
@@ -158,6 +191,7 @@ export class Ending {
     } finally {
       // Closing the driver has ended the calls that were under way, and their spans.
       this.#ports.closing()
+      this.#unlisten?.()
       await this.#ports.close?.()
     }
   }

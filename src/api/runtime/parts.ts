@@ -49,6 +49,8 @@ export interface TroupeParts extends TimePorts {
   readonly spans?: SpanExchange | undefined
   /** Called before the first actor or worker begins, and perhaps again later. */
   readonly handling?: () => void
+  /** Calls `giveBack` before a signal ends the process, until the returned function is called. */
+  readonly beforeTermination?: (giveBack: () => Promise<void>) => () => void
   /** Finds out which actor's code runs; see `ActorPorts`. */
   readonly trackProcesses?: ActorPorts['trackProcesses']
   /** Gives the handlers of entities the async contexts of their callers. */

@@ -99,6 +99,17 @@ export class Entities implements Working {
       await pauseUnlessAborted(this.#parts, DRAIN_STEP_MS, closed)
   }
 
+  giveBack(): void {
+    for (const { ownership } of this.#routers.values()) {
+      ownership?.end()
+      for (const owned of ownership?.ownedShards ?? []) {
+        owned?.lose()
+        // A handler may ignore its signal. Its caller must still learn that the call has moved.
+        for (const run of owned?.residents.runs ?? []) run.fail(this.#parts.ending.reason)
+      }
+    }
+  }
+
   async close(): Promise<void> {
     for (const router of this.#routers.values()) router.close(this.#parts.closed.reason)
   }
