@@ -300,7 +300,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     use: 'transactions and entities',
     methods: {
       shards: { args: ['name', 'options'], within: 'reads' },
-      commit: { args: ['place', 'effects', 'options'], label: 'map.commit', isUncounted: true },
+      commit: { args: ['place', 'effects', 'options'], label: 'map.commit', isUncounted: true, needs: ['maps.fence'] },
       read: { args: ['places', 'options'], within: 'reads', isOptional: true },
       reserve: { args: ['places', 'plain', 'options'], isOptional: true },
       scan: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true, isSync: true },

@@ -9,7 +9,6 @@ driver, and compares their answers. These differences remain:
 | --- | --- | --- |
 | the largest message | 256 MiB | 64 MiB |
 | a message above 1 MiB | \`inspect\` omits its value, and some options are refused | like any other message |
-| a write with the \`fence\` of a released lock | outside the lock's shard, refused only after a newer token | always refused |
 | \`limit\` of a queue | counts each shard | counts the whole queue. Concurrent senders may exceed it, and so may a thousandth of it. |
 | \`perKey.limit\` | exact | Concurrent senders may exceed it, and each send counts the messages of its key. |
 | a handler emits to its own queue | the handled message ends afterwards, so it still has its room and its deduplication id | the handled message ends first |

@@ -1,4 +1,4 @@
-/** Entities that write keys of a shard which has forgotten the tokens of some locks. */
+/** Entities that write keys of a shard which has forgotten the tokens of some locks. Only levels below 7 keep tokens. */
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
@@ -22,7 +22,7 @@ const counter = defineEntity('counter', {
 test('an entity writes keys of a shard that has forgotten locks newer than its own', { tags: 'long' }, async () => {
   const limit = vi.spyOn(SHARD_LIMITS, 'fences', 'get').mockReturnValue(2)
   onTestFinished(() => limit.mockRestore())
-  const scene = await Scene.begin({ shards: 2 })
+  const scene = await Scene.begin({ shards: 2, level: 6 })
   onTestFinished(() => scene.close())
   const { cluster } = scene
   const computer = new Computer(cluster.queue, 'entities')

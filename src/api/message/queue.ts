@@ -417,7 +417,7 @@ export interface SendOptions extends CallOptions<Duration> {
   readonly headers?: Readonly<Record<string, string>>
   /**
    * A lock, an elected leader's `Office`, or the result of `readSequencer` on which the message relies. The call fails
-   * with `FENCED` if the message's shard has seen a newer token.
+   * with `FENCED` unless the lock is still held.
    */
   readonly fence?: Fence
 }

@@ -185,7 +185,7 @@ export interface PublishOptions extends CallOptions<Duration> {
   readonly headers?: Readonly<Record<string, string>>
   /**
    * A lock, an elected leader's `Office`, or the result of `readSequencer` on which the record relies. The call fails
-   * with `FENCED` if the partition's shard has seen a newer token.
+   * with `FENCED` unless the lock is still held.
    */
   readonly fence?: Fence
 }

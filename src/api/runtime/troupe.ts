@@ -303,11 +303,12 @@ export interface Troupe extends DeprecatedCalls {
    * Runs `task` once in the life of the cluster, and resolves with its result in every process that calls this. Without
    * a `timeout` the call waits without limit. `timeout` and `signal` end the wait, not the task.
    *
-   * If the task of `once` throws, the next caller runs the task again. If a process has been out of touch for 10 s
-   * while it ran the task, another process runs it too, and the first result counts for all.
+   * If the task of `once` throws, the next caller runs the task again. If a process is suspended or cut off for 10 s
+   * during the task, another process runs it too, and the first result counts for all. A blocked event loop counts as
+   * that only with `engine: 'inline'` and on etcd.
    *
    * The result of the task must be a value that a map can store: what structured clone can copy, up to 1 MiB. Otherwise
-   * the process that ran the task gets the result and the others get `undefined`; the task is not run again.
+   * the process that ran the task gets the result and the others get `UNSERIALIZABLE`; the task is not run again.
    *
    * @example
    * await troupe.once('migration-7', () => migrate())

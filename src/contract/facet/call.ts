@@ -58,8 +58,8 @@ export interface Receipt {
 }
 
 /**
- * The name and token of a lock that a write relies on. The write is refused with `FENCED` where a newer token of this
- * name has been seen.
+ * The name and token of a lock that a write relies on. The write is refused with `FENCED` unless the token holds the
+ * lock. The lock's next holder finds every write that was accepted.
  */
 export interface Fence {
   readonly name: string

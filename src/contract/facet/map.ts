@@ -80,8 +80,7 @@ export interface WriteOptions<Time = Millis> extends CallOptions<Time>, ExpiryOp
    */
   readonly ifRevision?: Revision
   /**
-   * A lock or office that the write relies on. The write rejects with `FENCED` if the key's shard has seen a newer
-   * token of this name.
+   * A lock or office that the write relies on. The write rejects with `FENCED` unless the token still holds it.
    */
   readonly fence?: Fence
 }

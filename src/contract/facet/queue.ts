@@ -242,8 +242,7 @@ export interface ConsumeOptions {
  */
 export interface Queues {
   /**
-   * Sends a message. With a `fence`, the call rejects with `FENCED` if the message's shard has seen a newer token of
-   * this name.
+   * Sends a message. With a `fence`, the call rejects with `FENCED` unless the token holds its lock.
    */
   send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions & { readonly fence?: Fence }): Promise<Sent>
   /**

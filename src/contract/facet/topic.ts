@@ -127,8 +127,7 @@ export interface RecordBatch {
  */
 export interface Topics {
   /**
-   * Publishes a record. With a `fence`, the call rejects with `FENCED` if the partition's shard has seen a newer token
-   * of this name.
+   * Publishes a record. With a `fence`, the call rejects with `FENCED` unless the token holds its lock.
    */
   publish(
     topic: NamedTopic,

@@ -104,15 +104,16 @@ export interface Transactions {
    * their revisions are consecutive numbers, in the order of the effects.
    *
    * Rejects with `CONFLICT` and a `revision` in its details if a condition fails, or if another transaction is in the
-   * way. Rejects with `FENCED` if a write of a changed key with this fence would, or if the fence's lock lies in the
-   * shard of `place` and has another holder.
+   * way. Rejects with `FENCED` unless the fence's token holds its lock.
    *
-   * @param place the transaction is decided in the shard of this key. With an empty `map`, the engine chooses.
+   * @param place the transaction is decided in the shard of this key. With an empty `map` or a fence, the engine
+   * chooses.
+   * @param options with `isLoose`, messages and records without an order may arrive after the lock has passed on
    */
   commit(
     place: Place,
     effects: readonly TransactionEffect[],
-    options: CallOptions & { readonly fence?: Fence },
+    options: CallOptions & { readonly fence?: Fence; readonly isLoose?: boolean },
   ): Promise<Written>
   /**
    * Reads at most 1,023 keys as they all were at one moment during the call, in the order of `keys`. An engine with this

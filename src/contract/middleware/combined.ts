@@ -72,6 +72,9 @@ export function combineDrivers(drivers: AcceptedDrivers, own?: FacetDriver): Com
     facets.topics = outboxes?.topicsOf(topics.topics) ?? topics.topics
   // Where queues are in several engines, each of these refuses what it lacks.
   const lacks = new Set(KINDS.flatMap((kind) => (kind === 'queues' && isRouted ? [] : lackedIn(kind, layout[kind]))))
+  // Only the engine of a lock can tell that it is still held.
+  for (const kind of ['maps', 'queues', 'topics'] as const)
+    if (layout[kind] !== locks && !(kind === 'queues' && isRouted)) lacks.add(`${kind}.fence`)
   // An entity commits its state, its timers and its lock's token together.
   const hasTimers = layout.find(TIMERS) === maps
   if (maps === undefined || locks !== maps || !hasTimers) lacks.add('maps.entities')

@@ -20,7 +20,7 @@ const FEATURES: Readonly<Record<Feature, readonly [ability: string, remedy: stri
   'queues.priority': ['put messages first', 'send without `priority`'],
   'queues.ttl': ['let messages expire', 'send without `ttl`'],
   'queues.deduplication': ['recognise duplicates', 'send without `deduplicate`, and make the handler idempotent'],
-  'queues.fence': ['check the token of a lock', 'send without `fence`'],
+  'queues.fence': ['check the token of a lock', 'keep the queue and the lock in one engine, or send without `fence`'],
   'queues.limit': ['limit the length of a queue', 'define the queue without `limit` and `overflow`'],
   'queues.concurrency': [
     'limit the handlers of all workers together',
@@ -41,12 +41,12 @@ const FEATURES: Readonly<Record<Feature, readonly [ability: string, remedy: stri
   'queues.maxAttempts': ['limit the attempts of single messages', 'set `maxAttempts` in the definition of the queue'],
   'queues.pause': ['pause a queue', 'end its workers'],
   'queues.revoke': ['take purged messages from their workers', 'end the workers first'],
-  'topics.fence': ['check the token of a lock', 'publish without `fence`'],
+  'topics.fence': ['check the token of a lock', 'keep topics and locks in one engine, or publish without `fence`'],
   'topics.groups': ['remember the progress of consumer groups', 'subscribe without `group`'],
   'topics.patterns': ['subscribe to a pattern', 'subscribe to each topic'],
   'topics.compact': ['keep only the newest record of each key', 'define the topic without `compact`'],
   'topics.count': ['keep a number of records', 'use `retention` or `maxBytes` instead of `maxRecords`'],
-  'maps.fence': ['check the token of a lock', 'write without `fence`'],
+  'maps.fence': ['check the token of a lock', 'keep maps and locks in one engine, or write without `fence`'],
   'maps.linearizable': ['promise the latest value', "read with `read: 'local'`"],
   'maps.entities': [
     'run entities or workflows',

@@ -18,6 +18,7 @@ const BY_KEY: readonly string[] = ['keyStats', 'purgeKey']
 export interface QueueRoutes {
   /** The engines that have queues of the program. */
   readonly engines: readonly FacetDriver[]
+  readonly locks: FacetDriver | undefined
   /** Returns the engine of a queue with this full name; undefined if no engine is named for it. */
   find(queue: string): FacetDriver | undefined
   /** Like `find`, but throws `UNSUPPORTED` instead. */
@@ -127,7 +128,9 @@ export class RoutedQueues {
   #checkedOf(engine: FacetDriver): CompleteDriver {
     const known = this.#checked.get(engine)
     if (known !== undefined) return known
-    const checked = lackingDriver(completeDriver(engine), engine.lacks ?? [])
+    const lacks = new Set(engine.lacks)
+    if (engine !== this.#routes.locks) lacks.add('queues.fence')
+    const checked = lackingDriver(completeDriver(engine), [...lacks])
     this.#checked.set(engine, checked)
     return checked
   }

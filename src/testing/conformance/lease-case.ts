@@ -18,6 +18,9 @@ import { LEASE_MS, MESSAGE, only, QueueScene, TopicScene } from './scene.ts'
 
 const MUTEX: Omit<AcquireOptions, 'ttl'> = { permits: 1, of: 1, lockDelay: 0, wait: true, value: bytes('ann') }
 
+/** Enough keys for several shards. */
+const KEYS = ['a', 'b', 'c', 'd']
+
 function acquire(context: CaseContext, options: Partial<AcquireOptions> = {}): Promise<Hold> {
   const ttl = relaxed(context, LEASE_MS)
   return context.driver.locks.acquire(context.name, { ...MUTEX, ttl, ...options })
@@ -147,31 +150,38 @@ const TOKENS: readonly Case[] = casesOf({
     await hold.release({})
     checkEqual(await locks.verify(context.name, hold.token, {}), false, 'once released')
   },
-  async 'a write with an older token than the newest seen is FENCED, and nothing is written'(context) {
+  async 'a write with the token of a former holder is FENCED wherever its key lies, and nothing is written'(context) {
     const { maps } = context.driver
     const { name } = context
     const old = await acquire(context)
-    await maps.set(name, 'k', bytes('old'), { fence: { name, token: old.token } })
+    const fence = { name, token: old.token }
+    for (const key of KEYS) await maps.set(name, key, bytes('old'), { fence })
     await old.release({})
-    const next = await acquire(context)
-    await maps.set(name, 'k', bytes('next'), { fence: { name, token: next.token } })
-    const late = maps.set(name, 'k', bytes('late'), { fence: { name, token: old.token } })
-    await checkRejects(late, 'FENCED')
-    await checkRejects(maps.delete(name, 'k', { fence: { name, token: old.token } }), 'FENCED')
-    checkEqual((await maps.get(name, 'k', {})).value, bytes('next'), 'value')
+    for (const key of KEYS) await checkRejects(maps.set(name, key, bytes('late'), { fence }), 'FENCED')
+    await acquire(context)
+    for (const key of KEYS) {
+      await checkRejects(maps.delete(name, key, { fence }), 'FENCED')
+      checkEqual((await maps.get(name, key, {})).value, bytes('old'), 'value')
+    }
   },
-  async 'sending or publishing with an older token than the newest seen is FENCED, and nothing is added'(context) {
+  async 'each holder of a semaphore can write with its token, in any order'(context) {
+    const { name } = context
+    const holds = [await acquire(context, { of: 2 }), await acquire(context, { of: 2 })]
+    for (const { token } of holds.reverse())
+      for (const key of KEYS) await context.driver.maps.set(name, key, bytes('1'), { fence: { name, token } })
+  },
+  async 'sending or publishing with the token of a former holder is FENCED, and nothing is added'(context) {
     const { name } = context
     const [queue, topic] = [new QueueScene(context), new TopicScene(context)]
-    const old = { name, token: (await passOn(context)).token }
+    const old = { fence: { name, token: (await passOn(context)).token } }
     const fence = { name, token: (await acquire(context)).token }
+    for (const key of KEYS)
+      await checkRejects(queue.driver.queues.send(queue.queue, { ...MESSAGE, key }, old), 'FENCED')
     await queue.driver.queues.send(queue.queue, { ...MESSAGE, payload: bytes('next') }, { fence })
-    await checkRejects(queue.driver.queues.send(queue.queue, MESSAGE, { fence: old }), 'FENCED')
     await queue.checkDrained(['next'], 'messages')
     const record = { key: '', payload: bytes('next'), headers: {} }
+    await checkRejects(topic.driver.topics.publish(topic.topic, record, old), 'FENCED')
     checkEqual((await topic.driver.topics.publish(topic.topic, record, { fence })).offset, 0n, 'offset')
-    await checkRejects(topic.driver.topics.publish(topic.topic, record, { fence: old }), 'FENCED')
-    checkEqual((await topic.driver.topics.publish(topic.topic, record, { fence })).offset, 1n, 'offset')
   },
   async 'a fenced write to a key whose lock is in the same shard needs the token of the current holder'(context) {
     const { maps } = context.driver

@@ -233,6 +233,15 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
     await checkRejects(commit(context, [set(mapOf(context), '2')], { fence: hold }), 'FENCED')
     checkEqual((await context.driver.maps.get(mapOf(context), 'k', {})).value, bytes('1'), 'value')
   },
+  async 'a transaction is FENCED as soon as a lock in another shard is released'(context) {
+    for (const name of ['a', 'b', 'c'].map((end) => context.name + end)) {
+      const terms = { permits: 1, of: 1, ttl: 60_000, lockDelay: 0, wait: false, value: bytes('ann') }
+      const hold = await context.driver.locks.acquire(name, terms)
+      await commit(context, [set(mapOf(context), '1')], { fence: hold })
+      await hold.release({})
+      await checkRejects(commit(context, [set(mapOf(context), '2')], { fence: hold }), 'FENCED')
+    }
+  },
   async 'a value of which only the changed parts are sent is stored as a whole, and watches see it as a whole'(
     context,
   ) {

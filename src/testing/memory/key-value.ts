@@ -68,7 +68,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   readonly #tables = new Map<string, Table>()
   readonly #history: ChangeHistory
   readonly #calls: MemoryCalls
-  readonly #checkFence: (fence: Fence, map: string, key: string) => void
+  readonly #checkFence: (fence: Fence) => void
   readonly #ports: TimePorts | undefined
   readonly #expiries = new Heap<Place>()
   #timer: Timer | undefined
@@ -79,12 +79,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
    * @param checkFence throws `FENCED` for an outdated token
    * @param ports without them, no key expires
    */
-  constructor(
-    historyLimit: number,
-    calls: MemoryCalls,
-    checkFence: (fence: Fence, map: string, key: string) => void,
-    ports?: TimePorts,
-  ) {
+  constructor(historyLimit: number, calls: MemoryCalls, checkFence: (fence: Fence) => void, ports?: TimePorts) {
     this.#ports = ports
     this.#history = new ChangeHistory(historyLimit)
     this.#calls = calls
@@ -227,7 +222,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
 
   /** Throws unless the fence and the condition of a write hold. */
   checkWrite(map: string, key: string, { fence, ifRevision }: WriteOptions): void {
-    if (fence !== undefined) this.#checkFence(fence, map, key)
+    if (fence !== undefined) this.#checkFence(fence)
     this.checkRevision(map, key, ifRevision)
   }
 

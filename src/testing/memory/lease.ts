@@ -18,7 +18,6 @@ import type {
 import { closed, fenced, otherPermits } from '../../contract/errors.ts'
 import type { MemoryCalls } from './calls.ts'
 import type { MemoryKeyValue } from './key-value.ts'
-import type { MemoryPlaces } from './places.ts'
 
 interface Holder {
   readonly token: bigint
@@ -44,18 +43,14 @@ interface Lock {
 export class MemoryLeases implements LeaseFacet {
   readonly #ports: TimePorts
   readonly #calls: MemoryCalls
-  readonly #places: MemoryPlaces
   readonly #locks = new Map<string, Lock>()
-  /** The highest token of a lock that was seen in a shard other than its own. */
-  readonly #seen = new Map<string, bigint>()
   readonly #losses = new Set<AbortController>()
   #keyValue: MemoryKeyValue | undefined
   #token = 0n
 
-  constructor(ports: TimePorts, calls: MemoryCalls, places: MemoryPlaces) {
+  constructor(ports: TimePorts, calls: MemoryCalls) {
     this.#ports = ports
     this.#calls = calls
-    this.#places = places
     calls.onClose(() => this.#close())
   }
 
@@ -63,17 +58,9 @@ export class MemoryLeases implements LeaseFacet {
     this.#keyValue = keyValue
   }
 
-  /**
-   * Checks the fence of a write. Throws `FENCED` for an outdated token. In the shard of the lock, only the tokens of
-   * its holders are valid. In other shards, a token is valid unless a newer one was seen there.
-   */
-  checkFence({ name, token }: Fence, shard: number): void {
-    const place = `${shard} ${name}`
-    const newest = this.#seen.get(place) ?? 0n
-    const isHome = this.#places.ofLock(name) === shard
-    const isStale = isHome ? !this.#isHeld(name, token) : token < newest || token <= 0n
-    if (isStale) throw fenced({ name, token })
-    if (!isHome) this.#seen.set(place, token)
+  /** Throws `FENCED` unless the token holds its lock. */
+  checkFence({ name, token }: Fence): void {
+    if (!this.#isHeld(name, token)) throw fenced({ name, token })
   }
 
   async acquire(name: string, options: AcquireOptions): Promise<Hold> {

@@ -33,7 +33,7 @@ export interface MemoryDriverOptions {
    */
   readonly history?: number
   /**
-   * The number of shards that an engine would have. It decides which keys share what they know about fences.
+   * The number of shards that an engine would have. Limits count in each of them.
    * Default 16, as for an engine.
    */
   readonly shards?: number
@@ -64,9 +64,8 @@ export function memoryDriver(options?: MemoryDriverOptions): UntimedDriver
 export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPorts): UntimedDriver {
   const calls = new MemoryCalls()
   const places = new MemoryPlaces(options.shards ?? 16)
-  const locks = ports && new MemoryLeases(ports, calls, places)
-  const checkFence = (fence: Fence, map: string, key: string): void =>
-    locks?.checkFence(fence, places.ofFence(fence.name, map, key))
+  const locks = ports && new MemoryLeases(ports, calls)
+  const checkFence = (fence: Fence): void => locks?.checkFence(fence)
   const maps = new MemoryKeyValue(options.history ?? 65_536, calls, checkFence, ports)
   locks?.keepKeysIn(maps)
   return {
@@ -118,10 +117,8 @@ interface Stores {
 }
 
 function timedFacets(ports: MemoryPorts, calls: MemoryCalls, { locks, keyValue, places }: Stores): TimedFacets {
-  const checkFence = (fence: Fence, shard: number): void => locks.checkFence(fence, shard)
-  const topics = new MemoryTopics(ports, calls, (fence, name, partition) =>
-    checkFence(fence, places.ofPartition(name, partition)),
-  )
+  const checkFence = (fence: Fence): void => locks.checkFence(fence)
+  const topics = new MemoryTopics(ports, calls, checkFence)
   const queues = new MemoryQueues(ports, calls, {
     keyValue,
     topic: topics,

@@ -1,10 +1,9 @@
-/** Computes the shard of a key, message or lock as an engine would, because fences and limits count in each shard. */
+/** Computes the shard of a key, message or lock as an engine would, because limits count in each shard. */
 
 import type { ShardId } from '../../base/identity.ts'
-import { isDirectory, isRanged } from '../../base/key/ranged-name.ts'
+import { isDirectory } from '../../base/key/ranged-name.ts'
 import { tenantOf } from '../../base/key/tenant.ts'
 import type { OutgoingMessage, QueueRules } from '../../contract/contract.ts'
-import { placeOfLock } from '../../native/format/command/lease.ts'
 import { HashSharding } from '../../native/format/sharding/hash.ts'
 
 /**
@@ -31,19 +30,5 @@ export class MemoryPlaces {
     if (single || this.shards === 1) return this.ofKey(queue, '')
     const key = message.key || message.deduplication?.id
     return key === undefined ? beside : this.ofKey(queue, key)
-  }
-
-  ofPartition(topic: string, partition: number): number {
-    return this.ofKey(topic, String(partition))
-  }
-
-  /** The shard that checks the fence of a write. Range shards keep no tokens, so the shard of the lock does it for them. */
-  ofFence(lock: string, map: string, key: string): number {
-    return isRanged(map) ? this.ofLock(lock) : this.ofKey(map, key)
-  }
-
-  ofLock(name: string): number {
-    const { map, key } = placeOfLock(name)
-    return this.ofKey(map, key)
   }
 }

@@ -57,7 +57,7 @@ export interface MemoryQueueServices {
   readonly keyValue: MemoryKeyValue
   readonly topic: MemoryTopics
   readonly places: MemoryPlaces
-  readonly checkFence: (fence: Fence, shard: number) => void
+  readonly checkFence: (fence: Fence) => void
   readonly schedules: (queues: FiringPort) => MemorySchedules
 }
 
@@ -108,7 +108,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
       this.#calls.check(options)
       // A call with rules creates the queue even if the fence refuses the message.
       if (name.rules !== undefined) this.#queue(name)
-      if (options.fence !== undefined) this.#services.checkFence(options.fence, this.#named(name.name).shardOf(message))
+      if (options.fence !== undefined) this.#services.checkFence(options.fence)
       const queue = this.#queue(name)
       const sent = this.#holdingNews(() => queue.send(message))
       if (sent !== undefined) return sent

@@ -37,18 +37,14 @@ interface Topic {
 export class MemoryTopics implements TopicFacet {
   readonly #clock: Clock
   readonly #calls: MemoryCalls
-  readonly #checkFence: (fence: Fence, topic: string, partition: number) => void
+  readonly #checkFence: (fence: Fence) => void
   readonly #spread: Spread
   readonly #knownRules = new KnownRules()
   readonly #topics = new Map<string, Topic>()
   readonly #readers = new Set<MemoryReader>()
 
   /** @param checkFence throws `FENCED` for an outdated token */
-  constructor(
-    { clock, scheduler }: TimePorts,
-    calls: MemoryCalls,
-    checkFence: (fence: Fence, topic: string, partition: number) => void,
-  ) {
+  constructor({ clock, scheduler }: TimePorts, calls: MemoryCalls, checkFence: (fence: Fence) => void) {
     this.#clock = clock
     this.#spread = new Spread(scheduler)
     this.#checkFence = checkFence
@@ -67,7 +63,7 @@ export class MemoryTopics implements TopicFacet {
       const topic = this.#topic(name)
       const count = topic.partitions.length
       const partition = record.key === '' ? this.#spread.among(count) : partitionOf(record.key, count)
-      if (options.fence !== undefined) this.#checkFence(options.fence, name.name, partition)
+      if (options.fence !== undefined) this.#checkFence(options.fence)
       const { offset } = this.#append(topic, partition, record)
       return { partition, offset, receipt: MEMORY_RECEIPT }
     })

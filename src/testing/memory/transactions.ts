@@ -31,7 +31,7 @@ interface Stores {
   readonly keyValue: MemoryKeyValue
   readonly queue: MemoryQueues
   readonly places: MemoryPlaces
-  readonly checkFence: (fence: Fence, shard: number) => void
+  readonly checkFence: (fence: Fence) => void
 }
 
 export class MemoryTransactions implements Transactions {
@@ -58,15 +58,7 @@ export class MemoryTransactions implements Transactions {
       const { keyValue, queue, places, checkFence } = this.#stores
       checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
       const shard = places.ofKey(place.map, place.key)
-      const { fence } = options
-      if (fence !== undefined) {
-        checkFence(
-          fence,
-          place.map === '' ? places.ofLock(fence.name) : places.ofFence(fence.name, place.map, place.key),
-        )
-        for (const effect of effects)
-          if ('map' in effect && 'key' in effect) checkFence(fence, places.ofFence(fence.name, effect.map, effect.key))
-      }
+      if (options.fence !== undefined) checkFence(options.fence)
       this.#count++
       const origin = { shard, number: this.#count }
       for (const effect of effects) {

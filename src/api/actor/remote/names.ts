@@ -84,7 +84,7 @@ export class GlobalNames {
     for (let attempt = 0; ; attempt++) {
       try {
         const wait = attempt === 0 ? { wait: false } : { timeout: pauseLength(TIMEOUTS, attempt - 1) }
-        return await acquireLock(this.#parts, name, { ...wait, ttl: TTL_MS, value: actor, signal }, true)
+        return await acquireLock(this.#parts, name, { ...wait, ttl: TTL_MS, value: actor, signal }, { isTied: true })
       } catch (error) {
         if (!isTroupeError(error, 'LOCKED', 'TIMEOUT')) throw error
       }

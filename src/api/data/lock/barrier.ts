@@ -133,14 +133,21 @@ export async function once<Result>(
   const map = new MapHandle(results, parts)
   const known = await retryOutages(parts, options, (call) => map.get(name, call))
   const resultIn = (kept: { readonly result?: unknown }): Result => {
-    const message =
-      'the result of a task of `once` could not be stored, so this caller gets undefined: return plain data of at most 1 MiB, or nothing'
-    if (!('result' in kept))
-      parts.log?.addOnce('once', { level: 'warn', module: 'program', code: 'CONTENT_DROPPED', message })
-    return kept.result as Result
+    if ('result' in kept) return kept.result as Result
+    throw new TroupeError(
+      'UNSERIALIZABLE',
+      `the task of '${name}' has run, but its result could not be stored: return plain data of at most 1 MiB, or nothing. Catch this error if you need no result`,
+      { outcome: 'unknown' },
+    )
   }
   if (known !== undefined) return resultIn(known.value)
-  const lock = acquireLock(parts, `troupe/once/${name}`, { ...options, timeout })
+  // A task may block the event loop for hours, as a synchronous migration does.
+  const lock = acquireLock(
+    parts,
+    `troupe/once/${name}`,
+    { ...options, timeout },
+    { pauseLimit: Number.POSITIVE_INFINITY },
+  )
   const done = useHeld(lock, async () => {
     const earlier = await retryOutages(parts, {}, (call) => map.get(name, call))
     return earlier === undefined ? keep(parts, map, name, await task()) : resultIn(earlier.value)

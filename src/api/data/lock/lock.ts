@@ -40,8 +40,8 @@ export interface LockOptions extends CallOptions<Duration> {
 }
 
 /**
- * A key with which a lock shares its shard. A write with the lock as `fence` then succeeds only while the lock is held.
- * (Otherwise a former holder can write until the next holder has written.) The place is part of the lock's name: the
+ * A key with which a lock shares its shard. A write with the lock as `fence` then takes one round trip, not three.
+ * The place is part of the lock's name: the
  * same name beside another key is another lock.
  */
 export interface LockPlace {
@@ -59,8 +59,7 @@ export interface ReadWriteLockOptions extends LockOptions {
 }
 
 /**
- * A lock that this process holds. Pass it as `fence` to a write: the write is refused once another process has taken
- * over.
+ * A lock that this process holds. Pass it as `fence` to a write: the write succeeds only while the lock is held.
  */
 export interface Lock extends AsyncDisposable {
   /** The full name: `name@map#key` if the option `with` was set. */
@@ -133,12 +132,11 @@ const LOCK_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl', 'lock
 const READ_WRITE_OPTIONS: ReadonlySet<string> = new Set([...LOCK_OPTIONS, 'shared'])
 const LEASE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl'])
 
-/** @param isEphemeral see `AcquireOptions.isTied` */
 export async function acquireLock(
   parts: LockParts,
   name: string,
   given: ReadWriteLockOptions,
-  isEphemeral = false,
+  terms: Pick<AcquireOptions, 'isTied' | 'pauseLimit'> = {},
 ): Promise<Lock> {
   const options = checkedCall('troupe.lock', given, READ_WRITE_OPTIONS)
   const { shared = false, ...rest } = options
@@ -148,7 +146,7 @@ export async function acquireLock(
     await acquire(
       { locks: parts.driver.locks, codec: parts.codec, program: parts.program },
       name,
-      { permits, of: LOCK_SHARES, ...(isEphemeral && { isTied: true }) },
+      { permits, of: LOCK_SHARES, ...terms },
       rest,
     ),
   )
@@ -175,7 +173,7 @@ export async function acquireSemaphore(
 export async function acquire(
   { locks, codec, program }: Omit<LockParts, 'driver'> & { readonly locks: Pick<Locks, 'acquire'> },
   name: string,
-  share: Pick<AcquireOptions, 'permits' | 'of' | 'isTied'>,
+  share: Pick<AcquireOptions, 'permits' | 'of' | 'isTied' | 'pauseLimit'>,
   options: Checked<LockOptions>,
 ): Promise<Hold> {
   const {

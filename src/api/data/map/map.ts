@@ -384,7 +384,7 @@ export interface MapScanOptions extends MapReadOptions {
 export interface UpdateOptions extends CallOptions<Duration> {
   /**
    * A lock, an elected leader's `Office`, or the result of `readSequencer` on which the update relies. The update fails
-   * with `FENCED` if the key's shard has seen a newer token.
+   * with `FENCED` unless the lock is still held.
    */
   readonly fence?: Fence
   /** The new time to live of the key. Default: a present key keeps its own, and a new key gets that of the map. */

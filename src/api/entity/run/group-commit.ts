@@ -109,7 +109,7 @@ export class GroupCommit {
     const place = { map: this.#map, key: id }
     if (fence === this.#fence) this.#shared++
     try {
-      return (await this.#transactions.commit(place, effects, { fence })).revision
+      return (await this.#transactions.commit(place, effects, { fence, isLoose: true })).revision
     } finally {
       if (fence === this.#fence) this.#shared--
     }

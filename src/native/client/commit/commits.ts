@@ -10,10 +10,9 @@ import { LEVEL_0_4 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import type { Participant } from '../../format/wire/commit.ts'
 import { RangedMaps } from '../map/ranged.ts'
-import { fenceOf } from '../route/parts.ts'
+import { tokenParts } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import { type CommitAttempt, inAttempts } from './attempt.ts'
-import { guardOf } from './guarded.ts'
 import { keyHold, nameOfOrder, orderHold } from './holds.ts'
 import { HomeGroups } from './home-groups.ts'
 import { hasLifetimes, type KeyEffect, keyPart, partsByShard, stored } from './keys.ts'
@@ -42,7 +41,7 @@ export interface Commit {
   /** The parts of the home's transaction, with its own keys and messages. */
   readonly parts: readonly Part[]
   readonly turn?: NativeTurn | undefined
-  /** The other shards check this fence. The caller adds it to the transaction of the home. */
+  /** The home is the shard of its lock. The caller adds it to the transaction of the home. */
   readonly fence?: Fence | undefined
   /** Whether the transaction acknowledges a message, or is a relief. */
   readonly settles?: boolean
@@ -117,7 +116,6 @@ export class Commits {
       }
       const prepared = await attempt.prepare(parts)
       const tickets = attempt.isStrict ? dated(prepared, parts, router.clock.now()) : prepared
-      if (fence !== undefined) await this.#checkLock(fence, commit, deadline)
       if (router.identity !== identity) throw replaced()
       const decision = decidePart(
         attempt.id,
@@ -152,7 +150,7 @@ export class Commits {
     const sharesTime =
       attempt.isStrict && hasLifetimes(commit.parts) && [...parts.values()].some((one) => hasLifetimes(one))
     if (own.length > 0 && (attempt.waits || sharesTime)) parts.set(home, own.map(keyPart))
-    this.#addFences(parts, commit)
+    for (const [shard, own] of parts) if (shard !== home) own.unshift(...tokenParts(this.#router, commit.fence, shard))
     const isHomeAsked = parts.has(home)
     withRangeParts(this.#router, ranges, parts)
     if (!isHomeAsked) parts.delete(home)
@@ -161,23 +159,6 @@ export class Commits {
       appendTo(parts, shard, part)
     }
     return parts
-  }
-
-  /** Range shards know no tokens, so the shard of the lock is asked once their keys are held. A home checks by itself. */
-  async #checkLock(fence: Fence, { home, foreign }: Commit, deadline: Deadline): Promise<void> {
-    if (!foreign.some(({ map }) => isRanged(map))) return
-    const guard = guardOf(this.#router, fence)
-    if (guard.home() !== home) await guard.check(deadline.options())
-  }
-
-  /** Lets each hash shard with keys check the fence. */
-  #addFences(parts: Map<number, Part[]>, { home, fence }: Commit): void {
-    if (fence === undefined) return
-    const router = this.#router
-    for (const shard of parts.keys()) {
-      if (shard !== home && shard < router.shards.length)
-        parts.set(shard, [fenceOf(router, fence, shard), ...(parts.get(shard) ?? [])])
-    }
   }
 }
 

@@ -18,6 +18,14 @@ export function holdPart({ map, key, ifRevision }: Held, isExclusive = false): P
   return { kind: isExclusive ? COMMAND.delete : COMMAND.expect, encode: (writer) => encodeDelete(writer, held) }
 }
 
+/**
+ * Makes the intent of a guarded message or record: a copy for which reads and other writers of its key wait, and a key
+ * that stands for its `line`, in which guarded writes take turns.
+ */
+export function messageHolds(copy: Part, { kind, name, key: line }: Order): readonly Part[] {
+  return [copy, holdPart({ map: `~${kind}/${name}`, key: line }, true)]
+}
+
 export function keyHold(router: Router, held: Held, isExclusive: boolean): Hold {
   const { map, key } = held
   const range = { map, ranges: [rangeOfKey(key)], isExclusive }

@@ -1,10 +1,11 @@
 /** The keys of a lease that lie in range shards: see `BINDING_COMMAND`. */
 
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { BINDING_COMMAND, type Binding, leasedPart, writeBinding } from '../../format/command/binding.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { type Guard, GuardedWrites } from '../commit/guarded.ts'
+import { type Guard, guarded, keepingPlace } from '../commit/guarded.ts'
 import { stored } from '../commit/keys.ts'
 import { Deadline } from '../commit/requests.ts'
 import { DELETE, GET } from '../map/record.ts'
@@ -25,14 +26,12 @@ const AT_ONCE = 256
 
 export class RangedKeys {
   readonly #router: Router
-  readonly #writes: GuardedWrites
   readonly #bindings = new Map<string, Binding>()
   /** The number of keys at which the next search for changed ones begins. */
   #pruneAt = FEW_KEYS
 
   constructor(router: Router) {
     this.#router = router
-    this.#writes = new GuardedWrites(router)
   }
 
   /** Writes a key, and lets its shard bind it to the lease. Rejects with `FENCED` if the lease is over. */
@@ -42,13 +41,17 @@ export class RangedKeys {
     const { map, key } = change
     const binding = { map, key, revision: 0, lease: id, home }
     const guard: Guard = {
-      home: () => home,
+      home,
       check: (call) => router.ask(BIND, home, call, (writer) => writeBinding(writer, binding)),
     }
-    const { revision } = await this.#writes.write(change, guard, options, (first, shard, call) => {
-      const value = router.bodies.transaction([first, changePart(change), leasedPart(binding)])
-      return router.submit(new Operation(TRANSACTION, { shard, value }), call)
-    })
+    const write = {
+      verb: TRANSACTION,
+      asked: { map, key, value: change.type === 'set' ? change.value : NO_BYTES },
+      parts: [changePart(change), leasedPart(binding)],
+    }
+    const { revision } = await keepingPlace(router, { map, key }, options, (left) =>
+      guarded(router, write, guard, left),
+    )
     this.#bindings.set(orderedKey(map, key), { ...binding, revision })
     if (this.#bindings.size >= this.#pruneAt) void this.#prune()
   }

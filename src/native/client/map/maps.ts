@@ -20,7 +20,6 @@ import type {
   CountOptions,
   Demand,
   Expiry,
-  Fence,
   FillOptions,
   KeyRange,
   KeyReadOptions,
@@ -28,7 +27,6 @@ import type {
   MapMark,
   MapSize,
   Maps,
-  Place,
   Revision,
   ScannedEntry,
   ScanOptions,
@@ -39,14 +37,15 @@ import type {
   WriteOptions,
   Written,
 } from '../../../contract/contract.ts'
-import { COMMAND, encodeHead } from '../../format/command/command.ts'
+import { COMMAND } from '../../format/command/command.ts'
 import { encodeOperands, encodePut, encodeTake, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
 import { LEVEL_0_4, LEVEL_0_5 } from '../../format/command/level.ts'
-import { encodeTransaction, type Part } from '../../format/command/transaction.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import { writeFenced } from '../commit/guarded.ts'
 import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
-import { type ChangeEffect, changePart, fenceOf, revisionNumber } from '../route/parts.ts'
+import { type ChangeEffect, changePart, revisionNumber } from '../route/parts.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
 import { watch } from '../stream/watch.ts'
@@ -73,23 +72,13 @@ import {
 import { PagedScan, scan } from './scan.ts'
 import { trim, use } from './trim.ts'
 
-/** Sends a write to this shard, in a transaction whose first part is `first`. */
-export type GuardedWrite<Answer> = (first: Part, shard: number, options: CallOptions) => Promise<Answer>
-
-/** Checks the fences of writes to range shards, which keep no tokens. */
-export interface FencedWrites {
-  fenced<Answer>(stored: Place, fence: Fence, options: CallOptions, send: GuardedWrite<Answer>): Promise<Answer>
-}
-
 export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   readonly #router: Router
   readonly #ranged: RangedMaps
-  readonly #guarded: FencedWrites
 
-  constructor(router: Router, guarded: FencedWrites) {
+  constructor(router: Router) {
     this.#router = router
     this.#ranged = new RangedMaps(router)
-    this.#guarded = guarded
   }
 
   /** Submits an operation with a key. */
@@ -258,14 +247,8 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     const asked = { map, key: keyIn(map, key), value, ifRevision: revisionNumber(options.ifRevision), lifetime }
     const { fence } = options
     if (fence === undefined) return this.#submit(new Operation(verb, asked), options)
-    if (!isRanged(map)) {
-      const fenced = withFirstPart(verb, (shard) => fenceOf(this.#router, fence, shard))
-      return this.#submit(new Operation(fenced, asked), options)
-    }
-    return this.#guarded.fenced(asked, fence, options, (first, shard, call) => {
-      const guarded = withFirstPart(verb, () => first)
-      return this.#router.submit(new Operation(guarded, { ...asked, shard }), call)
-    })
+    const part: Part = { kind: verb.kind, encode: (writer) => encodePut(writer, asked) }
+    return writeFenced(this.#router, { verb, asked, parts: [part] }, fence, options)
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
@@ -280,30 +263,12 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     options: WriteOptions,
     verbs = FENCED,
   ): Promise<Written & { readonly existed: boolean }> {
-    const router = this.#router
     const fence = required(options.fence, 'the fence of a fenced write')
     const change = isHashRanged(given.map) ? { ...given, key: storedKey(given.key) } : given
     const { map, key } = change
     const verb = verbs[change.type]
     const asked = { map, key, value: change.type === 'set' ? change.value : NO_BYTES }
-    const last = changePart(change)
-    const done = isRanged(map)
-      ? this.#guarded.fenced(change, fence, options, (first, shard, call) =>
-          router.submit(
-            new Operation(
-              inTransaction(verb, () => [first, last]),
-              { ...asked, shard },
-            ),
-            call,
-          ),
-        )
-      : router.submit(
-          new Operation(
-            inTransaction(verb, ({ shard }) => [fenceOf(router, fence, shard), last]),
-            asked,
-          ),
-          options,
-        )
+    const done = writeFenced(this.#router, { verb, asked, parts: [changePart(change)] }, fence, options)
     return done.then(({ status, revision, receipt }) => ({
       existed: status === 'ok',
       revision: BigInt(revision),
@@ -348,23 +313,6 @@ const FENCED_ON_ALL = { set: onAll(FENCED.set), delete: onAll(FENCED.delete) }
 const WITH_ACK = {
   leader: { set: onLeader(SET), delete: onLeader(DELETE) },
   all: { set: onAll(SET), delete: onAll(DELETE) },
-}
-
-/** Makes a verb send its command in a transaction, behind the part that `firstOf` returns for the shard. */
-function withFirstPart<Answer>(verb: KeyVerb<Answer>, firstOf: (shard: number) => Part): Verb<Answer> {
-  return inTransaction(verb, (operation) => [
-    firstOf(operation.shard),
-    { kind: verb.kind, encode: (writer) => encodePut(writer, operation) },
-  ])
-}
-
-/** Makes a verb send a transaction, whose parts are made once the shard is known. */
-function inTransaction<Answer>(verb: Verb<Answer>, partsOf: (operation: Operation<Answer>) => Part[]): Verb<Answer> {
-  const encode: Verb<Answer>['encode'] = (writer, operation) => {
-    encodeHead(writer, COMMAND.transaction, operation)
-    encodeTransaction(writer, partsOf(operation))
-  }
-  return { ...verb, encode }
 }
 
 /** Returns a key as its map stores it. */

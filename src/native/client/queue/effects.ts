@@ -58,7 +58,12 @@ export interface Draft {
   /** The parts of the home. */
   readonly parts: Part[]
   readonly messages: OrderedMessage[]
+  /** Whether messages and records without an order avoid the outbox too, so that reads wait for them. */
+  readonly holdsAll?: boolean
 }
+
+/** An empty key holds nothing. */
+const NO_ORDER: Order = { kind: 'queue', name: '', key: '' }
 
 export class EffectParts {
   readonly commits: Commits
@@ -134,7 +139,11 @@ export class EffectParts {
    */
   async addSent(draft: Draft, effect: SentEffect, number: number, options: CallOptions): Promise<void> {
     const { home, parts, messages } = draft
-    const { shard, part, order } = await (effect.type === 'send'
+    const {
+      shard,
+      part,
+      order = draft.holdsAll === true ? NO_ORDER : undefined,
+    } = await (effect.type === 'send'
       ? this.#addressMessage(effect, home, options)
       : this.#addressRecord(effect, number, options))
     const isHeld = order !== undefined && this.#ports.router.sessions.level >= LEVEL_0_4

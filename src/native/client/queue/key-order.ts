@@ -7,7 +7,7 @@ import { Operation, READY } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { orderedKey } from '../route/write-order.ts'
 
-export type FencedOptions = CallOptions & { readonly fence?: Fence }
+export type FencedOptions = CallOptions & { readonly fence?: Fence; readonly isLoose?: boolean }
 
 /** The longest wait of a message without a timeout: enough to upload 256 MiB over a slow connection. */
 const LONGEST_WAIT_MS: Millis = 600_000

@@ -1,7 +1,7 @@
 /** Sends messages: chooses their shards, encodes them, and waits for room in a full queue. */
 
 import { Backoff } from '../../../base/backoff.ts'
-import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
+import { ByteReader, type ByteWriter, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { MAX_ATTEMPTS_HEADER } from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
@@ -25,11 +25,13 @@ import {
   SPREAD,
 } from '../../format/command/queue.ts'
 import type { Part } from '../../format/command/transaction.ts'
+import { guarded, guardOf, keepingPlace } from '../commit/guarded.ts'
+import { messageHolds } from '../commit/holds.ts'
 import { answeringVerb, commandVerb, type Done, ruledVerb } from '../route/body.ts'
 import { BUNDLED_BYTES, type BundleName, type Bundling, bundleVerb } from '../route/bundle.ts'
 import { noRoomError } from '../route/failure.ts'
 import { Caller, Operation, type Verb } from '../route/operation.ts'
-import { fenceOf } from '../route/parts.ts'
+import { fenceOf, shardOfLock } from '../route/parts.ts'
 import { LAST_TRY_MS, ROOM_PAUSES } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { shardBundleVerb } from '../route/shard-bundles.ts'
@@ -108,7 +110,7 @@ export class Sender {
 
   /** @param leave called as soon as the message has its place among the writes to its shard */
   #place(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions, leave?: () => void): Promise<Sent> {
-    if (options.fence === undefined) {
+    if (options.fence === undefined || queue.rules.single) {
       leave?.()
       return this.#deliver(queue, message, options)
     }
@@ -146,9 +148,27 @@ export class Sender {
     options: FencedOptions,
     payload?: StoredPayload,
   ): Promise<Sent> {
-    return queue.rules.overflow === 'block' && !this.#keepsPlace(queue, message)
+    const { fence } = options
+    const blocks = queue.rules.overflow === 'block'
+    const key = fence === undefined ? undefined : this.#lineOf(queue, message)
+    if (fence !== undefined && key !== undefined) {
+      const { router } = this.#ports
+      const shard = this.shardOf(queue, message)
+      if (shard !== shardOfLock(router, fence)) {
+        const ordering = { map: queue.name, key, shard, isForQueue: true, ordered: this.#roomOf(queue, message) }
+        return keepingPlace(router, ordering, options, (left) =>
+          blocks ? this.#awaitRoom(queue, message, left, payload) : this.#submit(queue, message, left, payload),
+        )
+      }
+    }
+    return blocks && !this.#keepsPlace(queue, message)
       ? this.#awaitRoom(queue, message, options, payload)
       : this.#submit(queue, message, options, payload)
+  }
+
+  /** Names the messages among which this one keeps its order; undefined if it keeps none. */
+  #lineOf(queue: RuledQueue, { key, deduplication }: OutgoingMessage): string | undefined {
+    return this.isSingle(queue) ? '' : key || deduplication?.id
   }
 
   /** Whether a message waits for room in the router, so that later ones cannot overtake it. */
@@ -156,11 +176,16 @@ export class Sender {
     return queue.rules.overflow === 'block' && (key !== '' || this.isSingle(queue))
   }
 
-  /** Says where a message waits for room. If its key can be full, it waits apart, so that other keys go on. */
+  /** Says where a message waits for room. */
   #prepare(operation: Operation<Sent> | Operation<Done>, queue: RuledQueue, message: OutgoingMessage): void {
     operation.awaitsRoom = this.#keepsPlace(queue, message)
-    if (operation.awaitsRoom && message.key !== '' && queue.rules.keyLimit !== undefined)
-      operation.ordered = [`room ${orderedKey(queue.name, message.key)}`]
+    if (operation.awaitsRoom) operation.ordered = this.#roomOf(queue, message)
+  }
+
+  /** If the key of a message can be full, it waits in a lane of its own, so that other keys go on. */
+  #roomOf({ name, rules }: RuledQueue, { key }: OutgoingMessage): readonly string[] | undefined {
+    const canBeFull = rules.overflow === 'block' && key !== '' && rules.keyLimit !== undefined
+    return canBeFull ? [`room ${orderedKey(name, key)}`] : undefined
   }
 
   /** Sends a message again while the queue has no room, until the timeout. Each attempt may choose another shard. */
@@ -225,14 +250,27 @@ export class Sender {
   ): Promise<Sent> {
     const { router, rules } = this.#ports
     const shard = payload?.shard ?? this.shardOf(queue, message)
+    const partOf = (sent: OutgoingMessage): Part => ({
+      kind: QUEUE_COMMAND.send,
+      encode: (writer) => encodeSend(writer, sendCommand(queue, sent)),
+    })
     const part: Part =
       payload === undefined
-        ? { kind: QUEUE_COMMAND.send, encode: (writer) => encodeSend(writer, sendCommand(queue, message)) }
+        ? partOf(message)
         : { kind: QUEUE_COMMAND.sendLarge, encode: (writer) => encodeLarge(writer, queue, message, payload) }
-    const value = router.bodies.transaction([fenceOf(router, fence, shard), part])
-    const operation = new Operation(FENCED, { map: queue.name, shard, value })
-    this.#prepare(operation, queue, message)
-    const done = await router.submit(operation, options)
+    let done: Done
+    if (shard === shardOfLock(router, fence)) {
+      const value = router.bodies.transaction([fenceOf(router, fence, shard), part])
+      const operation = new Operation(FENCED, { map: queue.name, shard, value })
+      this.#prepare(operation, queue, message)
+      done = await router.submit(operation, options)
+    } else {
+      const copy = partOf({ ...message, payload: NO_BYTES })
+      const key = this.#lineOf(queue, message)
+      const holds = key === undefined ? [copy] : messageHolds(copy, { kind: 'queue', name: queue.name, key })
+      const asked = { map: queue.name, key: '', shard, value: message.payload }
+      done = await guarded(router, { verb: FENCED, asked, parts: [part], holds }, guardOf(router, fence), options)
+    }
     if (done.status === 'unruled') rules.renew(queue.name)
     return sentOf(done)
   }

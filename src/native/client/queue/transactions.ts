@@ -35,7 +35,6 @@ import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import type { Decide } from '../commit/commits.ts'
-import { GuardedWrites } from '../commit/guarded.ts'
 import { delegatedWrite, isKeyEffect, stored, WRITE } from '../commit/keys.ts'
 import { isOfOneTenant, RangedCommits } from '../commit/ranged.ts'
 import { checkRangeLevel, withRangeParts } from '../commit/ranges.ts'
@@ -68,12 +67,10 @@ export class NativeTransactions implements Transactions {
   readonly #ranged: RangedCommits
   readonly #snapshots: Snapshots
   readonly #maps: Maps
-  /** The shards of the locks that are the fences of transactions. */
-  readonly #homes = new WeakMap<Fence, number>()
   #count = 0
 
   constructor(router: Router, effects: EffectParts) {
-    this.#maps = new NativeMaps(router, new GuardedWrites(router))
+    this.#maps = new NativeMaps(router)
     this.#ranged = new RangedCommits(router)
     this.#snapshots = new Snapshots(router, effects.commits.ranks)
     this.#router = router
@@ -113,7 +110,7 @@ export class NativeTransactions implements Transactions {
         return effects.some((effect) => isRanged(effect.map))
           ? this.#commitAll(place, effects, options)
           : this.#commitInHome(home, effects, options)
-    const value = this.#encodeSets(effects, options.fence, shard)
+    const value = this.#encodeSets(effects, options.fence)
     return this.#submit(new Operation(WRITE, { shard, value }), effects, options)
   }
 
@@ -183,6 +180,7 @@ export class NativeTransactions implements Transactions {
       home: shard,
       parts: fence === undefined ? [] : [fenceOf(router, fence, shard)],
       messages: [],
+      holdsAll: fence !== undefined && options.isLoose !== true,
     }
     const commit = this.#effects.commitOf(effects, draft, { fence, settles: isRelief })
     const number = ++this.#count
@@ -212,12 +210,12 @@ export class NativeTransactions implements Transactions {
   /**
    * Encodes a transaction that only sets keys. Most transactions are like this, so they need no object for each part.
    */
-  #encodeSets(changes: readonly SetEffect[], fence: Fence | undefined, shard: number): Uint8Array {
+  #encodeSets(changes: readonly SetEffect[], fence: Fence | undefined): Uint8Array {
     const writer = this.#router.bodies.begin()
     writer.u16(changes.length + (fence === undefined ? 0 : 1))
     if (fence !== undefined) {
       const start = beginPart(writer, LEASE_COMMAND.fence)
-      encodeFence(writer, fence.name, tokenNumber(fence.token), this.#homeOf(fence) === shard)
+      encodeFence(writer, fence.name, tokenNumber(fence.token), true)
       endPart(writer, start)
     }
     for (const change of changes) this.#encodeSet(writer, change)
@@ -238,17 +236,6 @@ export class NativeTransactions implements Transactions {
     return this.#router.sessions.level >= LEVEL_0_2
   }
 
-  /** Finds the shard of the fence's lock. */
-  #homeOf(fence: Fence): number {
-    let home = this.#homes.get(fence)
-    if (home === undefined) {
-      const { map, key } = placeOfLock(fence.name)
-      home = this.#router.shardOf(map, key)
-      this.#homes.set(fence, home)
-    }
-    return home
-  }
-
   #expectPart(expected: Expectation): Part {
     if (this.#knowsSplices) return expectPart(expected)
     throw new TroupeError(
@@ -262,10 +249,10 @@ export class NativeTransactions implements Transactions {
   }
 }
 
-/** Returns a key of the hash shard that decides a transaction. A shard with a changed key saves the most work. */
+/** Returns a key of the hash shard that decides a transaction. Only the shard of a lock can check its fence. */
 function homeOf(place: Place, effects: readonly TransactionEffect[], fence: Fence | undefined): Place {
-  if (namesHome(place)) return place
   if (fence !== undefined) return placeOfLock(fence.name)
+  if (namesHome(place)) return place
   const keyed = effects.filter(isKeyEffect)
   const hashed = keyed.filter(({ map }) => !isRanged(map))
   return hashed.findLast(({ type }) => type !== 'expect') ?? hashed[0] ?? { map: '', key: keyed[0]?.key ?? place.key }

@@ -4,6 +4,7 @@ import type { Effect, Expectation, Fence, TransactionEffect } from '../../../con
 import { COMMAND, encodeDelete } from '../../format/command/command.ts'
 import { encodeWrite, kindOfWrite, lifetimeOf } from '../../format/command/key.ts'
 import { fencePart, placeOfLock } from '../../format/command/lease.ts'
+import { LEVEL_0_6 } from '../../format/command/level.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import type { Router } from './router.ts'
@@ -42,9 +43,19 @@ export function expectPart({ map, key, ifRevision }: Expectation): Part {
 const NEVER = BigInt(Number.MAX_SAFE_INTEGER)
 
 /** Encodes a fence as a part of a transaction in this shard. The driver must know the shards already. */
-export function fenceOf(router: Router, { name, token }: Fence, shard: number): Part {
+export function fenceOf(router: Router, fence: Fence, shard: number): Part {
+  return fencePart(fence.name, tokenNumber(fence.token), shardOfLock(router, fence) === shard)
+}
+
+export function shardOfLock(router: Router, { name }: Fence): number {
   const { map, key } = placeOfLock(name)
-  return fencePart(name, tokenNumber(token), router.shardOf(map, key) === shard)
+  return router.shardOf(map, key)
+}
+
+/** Below level 7, programs of version 0.5.0 rely on the highest token that a hash shard has seen. */
+export function tokenParts(router: Router, fence: Fence | undefined, shard: number): readonly Part[] {
+  const isNeeded = fence !== undefined && router.sessions.level < LEVEL_0_6 && shard < router.shards.length
+  return isNeeded ? [fenceOf(router, fence, shard)] : []
 }
 
 /**

@@ -1,5 +1,6 @@
 /** The driver's view of the cluster: it follows the topology and the links, and passes operations to the `SendQueue`. */
 
+import { required } from '../../../base/assert.ts'
 import type { TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, DEFAULT_TIMEOUT_MS, type Millis, type Scheduler, type TimePorts } from '../../../base/time.ts'
@@ -27,7 +28,7 @@ import { SendQueue } from './send-queue.ts'
 import { ClientSessions } from './sessions.ts'
 import type { BundleVerb } from './shard-bundles.ts'
 import { type ShardRoute, ShardRoutes } from './shard-route.ts'
-import type { WriteOrder } from './write-order.ts'
+import type { Ordering, WriteOrder } from './write-order.ts'
 
 export const ENDLESS: CallOptions = { timeout: Number.POSITIVE_INFINITY }
 /** How long a closing driver waits until the cluster has confirmed the end of its leases. */
@@ -252,7 +253,7 @@ export class Router implements LinkHandler, RetryPorts {
   /** Resolves once the writes to these stored keys that are under way now have ended; undefined if there are none. */
   afterWrites(places: readonly Place[], options: CallOptions): Promise<unknown> | undefined {
     this.#queue.sendBundles()
-    if (this.#queue.admission.isEmpty || places.length === 0) return undefined
+    if ((this.#queue.admission.isEmpty && !this.order.isKeeping) || places.length === 0) return undefined
     // Writes join the lanes of their shards only once these are known.
     if (!this.routes.isKnown) {
       const deadline = this.clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
@@ -263,6 +264,13 @@ export class Router implements LinkHandler, RetryPorts {
     const barrier = new Operation(READY, {})
     this.order.joinLast(barrier, places, this.routes)
     return this.#pass(barrier, options)
+  }
+
+  /** See `WriteOrder.standInLane`. The shards must be known. */
+  standInLane(operation: Operation<unknown>, ordering: Ordering): boolean {
+    this.#queue.sendBundles()
+    const route = this.routes.at(ordering.shard ?? this.shardOf(ordering.map, ordering.key))
+    return this.order.standInLane(operation, ordering, required(route, 'the route of a shard'))
   }
 
   /** Resolves once the messages of a queue that are under way now have ended, or are late; undefined if there are none. */

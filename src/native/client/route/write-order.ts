@@ -21,6 +21,15 @@ export function orderedKey(map: string, key: string): string {
   return `${map}\0${key}`
 }
 
+/** The key of a write to a hash shard, and the lane in which it stands. */
+export interface Ordering extends Place {
+  /** By default, that of the key. */
+  readonly shard?: number
+  readonly isForQueue?: boolean
+  /** The lanes of keys that replace the lane of the shard; see `Operation.ordered`. */
+  readonly ordered?: readonly string[] | undefined
+}
+
 export class WriteOrder {
   readonly #scheduler: Scheduler
   /** The lanes of single keys: of those that can move to another shard, and of those that have no leader. */
@@ -78,10 +87,23 @@ export class WriteOrder {
   hasWrites(places: readonly Place[], routes: ShardRoutes): boolean {
     return places.some(({ map, key }) => {
       if (isRanged(map)) return this.hasLane(map, key)
-      let entry = routes.at(routes.shardOf(map, key))?.lanes.get(map)?.last
-      while (entry !== undefined && !mayWrite(entry.operation, key)) entry = entry.previous
-      return entry !== undefined
+      return hasWrite(routes.at(routes.shardOf(map, key))?.lanes.get(map), key)
     })
+  }
+
+  /** Puts an operation at the end of its lane. Returns whether it must wait there for an earlier write of its key. */
+  standInLane(operation: Operation<unknown>, { map, key, isForQueue, ordered }: Ordering, route: ShardRoute): boolean {
+    operation.ordered = ordered
+    if (ordered !== undefined) return true
+    const lane = Lane.of(isForQueue === true ? route.queueLanes : route.lanes, map)
+    const mustWait = hasWrite(lane, key)
+    operation.laneEntries = [lane.add(operation, lane.last)]
+    return mustWait
+  }
+
+  /** Whether a write of several requests is under way; see `keep`. */
+  get isKeeping(): boolean {
+    return this.#kept.size > 0
   }
 
   /** Puts an operation at the ends of the lanes of these stored keys. */
@@ -217,9 +239,15 @@ export class WriteOrder {
   }
 }
 
+function hasWrite(lane: Lane<Operation<unknown>> | undefined, key: string): boolean {
+  let entry = lane?.last
+  while (entry !== undefined && !mayWrite(entry.operation, key)) entry = entry.previous
+  return entry !== undefined
+}
+
 /** An operation without a key, such as a `clear`, may concern any. */
 function mayWrite({ parts, key: own }: Operation<unknown>, key: string): boolean {
-  return parts === undefined ? own === key || own === '' : parts.some((part) => part.key === key)
+  return parts === undefined ? own === key || own === '' : parts.some((part) => mayWrite(part, key))
 }
 
 /** Writes with and without a time to live change the same keys. */

@@ -1,6 +1,6 @@
 /** The topics of the native driver. The partitions of a topic and its groups are spread over the shards. */
 
-import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
@@ -44,11 +44,13 @@ import {
   TOPIC_QUERY,
   TOPIC_SETTINGS,
 } from '../../format/command/topic.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import { writeFenced } from '../commit/guarded.ts'
+import { messageHolds } from '../commit/holds.ts'
 import { ASK, answeringVerb, commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { readPages } from '../route/lists.ts'
 import { Operation } from '../route/operation.ts'
-import { fenceOf } from '../route/parts.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import { RuleBook, type RuleKind } from '../route/rule-book.ts'
 import { NativeGroupMember } from './member.ts'
@@ -239,13 +241,15 @@ export class NativeTopics implements TopicFacet {
   }
 
   async #publishFenced(command: PublishCommand, fence: Fence, options: CallOptions): Promise<Published> {
-    const { topic, partition } = command
-    const shard = this.#router.shardOf(topic, String(partition))
-    const value = this.#router.bodies.transaction([
-      fenceOf(this.#router, fence, shard),
-      { kind: TOPIC_COMMAND.publish, encode: (writer) => encodePublish(writer, command) },
-    ])
-    const done = await this.#router.submit(new Operation(TRANSACTION, { map: topic, shard, value }), options)
+    const { topic, partition, payload } = command
+    const key = String(partition)
+    const partOf = (payload: Uint8Array): Part => ({
+      kind: TOPIC_COMMAND.publish,
+      encode: (writer) => encodePublish(writer, { ...command, payload }),
+    })
+    const holds = messageHolds(partOf(NO_BYTES), { kind: 'topic', name: topic, key })
+    const write = { verb: TRANSACTION, asked: { map: topic, key, value: payload }, parts: [partOf(payload)], holds }
+    const done = await writeFenced(this.#router, write, fence, options)
     return this.#published(done, topic, partition)
   }
 

@@ -30,11 +30,6 @@ export interface FencedRecord {
   readonly token: bigint
   /** The new value of an incremented register, which is unique; undefined for other writes. */
   readonly count: number | undefined
-  /**
-   * Whether the place is in the lock's own shard. There a token is valid while its lock is held. In other shards a
-   * token is valid until a newer one has been used.
-   */
-  readonly isBeside: boolean
   readonly invokedAt: Millis
   returnedAt: Millis
   outcome: 'ok' | 'failed' | 'unknown' | 'fenced'
@@ -93,6 +88,7 @@ export function checkLocks(history: readonly LockEvent[]): readonly string[] {
   return [
     ...[...grants.values()].flatMap(checkGrants),
     ...[...writes.values()].flatMap((ofPlace) => checkFences(ofPlace, grantOf)),
+    ...history.flatMap((event) => (event.type === 'fenced' ? checkFence(event, grants.get(event.lock) ?? []) : [])),
     ...history.flatMap((event) => (event.type === 'verify' ? checkVerified(event, grants.get(event.lock) ?? []) : [])),
     ...history.flatMap((event) =>
       event.type === 'handover' ? checkHandover(event, grants.get(event.lock) ?? []) : [],
@@ -155,7 +151,7 @@ type GrantOf = (write: FencedRecord) => GrantRecord | undefined
  * once, and that no increment is lost.
  */
 function checkFences(writes: readonly FencedRecord[], grantOf: GrantOf): string[] {
-  const broken = writes.flatMap((write) => checkFence(write, grantOf(write)))
+  const broken: string[] = []
   const accepted = writes.filter(({ outcome, position }) => outcome === 'ok' && position !== undefined)
   accepted.sort((a, b) => compare(required(a.position, 'a position'), required(b.position, 'a position')))
   /** The first write of each token. */
@@ -180,23 +176,20 @@ function checkFences(writes: readonly FencedRecord[], grantOf: GrantOf): string[
   return broken
 }
 
-/**
- * Checks that writes of a current holder are accepted. In the lock's own shard, writes after its release must be
- * refused.
- */
-function checkFence(write: FencedRecord, grant: GrantRecord | undefined): string[] {
-  const { place, token, outcome, isBeside, invokedAt, returnedAt } = write
+/** Checks that the writes of a holder are accepted, and none after its release or after the lock has passed on. */
+function checkFence(write: FencedRecord, grants: readonly GrantRecord[]): string[] {
+  const { place, token, outcome, invokedAt, returnedAt } = write
+  const grant = grants.find((one) => one.token === token)
   if (grant === undefined) return []
-  // Allow a refusal in another shard if a write with a newer token came before: there it fences older tokens, even if
-  // their holders share the lock.
-  const isLetThrough = isBeside || excludes(grant, grant)
-  if (outcome === 'fenced' && isLetThrough && grant.heldAt > returnedAt) {
+  if (outcome === 'fenced' && grant.heldAt > returnedAt) {
     return [`${place} refused token ${token} at ${returnedAt}, which was held until ${grant.heldAt}`]
   }
-  if (outcome === 'ok' && isBeside && invokedAt > grant.releasedAt) {
+  if (outcome !== 'ok') return []
+  if (invokedAt > grant.releasedAt) {
     return [`${place} accepted token ${token} at ${invokedAt}, which was released by ${grant.releasedAt}`]
   }
-  return []
+  const next = grants.find((other) => other.token > token && excludes(grant, other) && other.grantedAt < invokedAt)
+  return next === undefined ? [] : [`${place} accepted token ${token} at ${invokedAt}, after ${next.token} was granted`]
 }
 
 /** Checks that a token does not count as held once a newer one was granted. */

@@ -28,15 +28,11 @@ const effects = defineQueue<string>('effects')
 export interface LockLog extends Audited {
   readonly events: LockEvent[]
   readonly coverage: Coverage
-  /** Whether the cluster has one shard, so that each register is in the shard of its lock. */
-  readonly hasOneShard: boolean
 }
 
 /** The part of a lock that a program holds. */
 export interface Share extends Pick<GrantRecord, 'permits' | 'of'> {
   readonly name: string
-  /** Whether the lock is in the shard of its register. */
-  readonly isBeside: boolean
 }
 
 export interface HoldParts {
@@ -87,19 +83,19 @@ export class LockHold<Held extends Lock = Lock> {
   }
 
   /** Writes the lock's register under the lock's token. `count` is the new value of an increment. */
-  async write(value: Count, { count, ifRevision }: { count?: number; ifRevision?: bigint } = {}): Promise<boolean> {
-    const { troupe, log } = this.#parts
-    const record = this.#fenced('register', count, this.#share.isBeside || log.hasOneShard)
-    const options = { fence: this.lock, timeout: CALL_MS, ...(ifRevision === undefined ? {} : { ifRevision }) }
+  async write(value: Count, count?: number): Promise<boolean> {
+    const { troupe } = this.#parts
+    const record = this.#fenced('register', count)
+    const options = { fence: this.lock, timeout: CALL_MS }
     const map = troupe.map(registers)
-    const written = await attempt(map.set(this.#share.name, value, options), 'FENCED', 'CONFLICT')
+    const written = await attempt(map.set(this.#share.name, value, options), 'FENCED')
     if (written.outcome === 'ok') record.position = written.value.revision
     return this.#note(record, written)
   }
 
   async send(): Promise<boolean> {
-    const { troupe, log } = this.#parts
-    const record = this.#fenced('queue', undefined, log.hasOneShard)
+    const { troupe } = this.#parts
+    const record = this.#fenced('queue', undefined)
     const options = { key: this.#share.name, fence: this.lock, timeout: CALL_MS }
     const sent = await attempt(troupe.queue(effects).send(`by ${this.lock.token}`, options), 'FENCED')
     if (sent.outcome === 'ok') record.position = BigInt(sent.value.id.split('.')[1] ?? 0)
@@ -130,13 +126,13 @@ export class LockHold<Held extends Lock = Lock> {
     }
   }
 
-  #fenced(kind: string, count: number | undefined, isBeside: boolean): FencedRecord {
+  #fenced(kind: string, count: number | undefined): FencedRecord {
     const { now } = this.#parts.context
     const { lock, token } = this.grant
     const place = `${kind} ${lock}`
     const [invokedAt, returnedAt] = [now(), Number.POSITIVE_INFINITY]
     const ends = { outcome: 'unknown' as const, position: undefined }
-    const record: FencedRecord = { type: 'fenced', lock, place, token, count, isBeside, invokedAt, returnedAt, ...ends }
+    const record: FencedRecord = { type: 'fenced', lock, place, token, count, invokedAt, returnedAt, ...ends }
     this.#parts.log.events.push(record)
     return record
   }

@@ -15,9 +15,8 @@ const NAMES = ['left', 'right', 'office'] as const
 /** The mean pause of a program between a release and the next request for a lock. */
 const PAUSE_MS: Millis = 150
 
-export function lockWorkload({ scenario, random, coverage }: WorkloadPorts): Workload {
-  const hasOneShard = scenario.shards === 1
-  const log: LockLog = { events: [], coverage, working: new Set(), isAudited: false, hasOneShard }
+export function lockWorkload({ random, coverage }: WorkloadPorts): Workload {
+  const log: LockLog = { events: [], coverage, working: new Set(), isAudited: false }
   const ttl = 1000 + random.below(3000)
   const lockDelay = random.next() < 0.3 ? random.below(1000) : 0
   const terms = { ttl, lockDelay }
@@ -65,7 +64,7 @@ class LockUse {
   readonly #parts: HoldParts
 
   constructor(name: string, parts: HoldParts) {
-    this.#share = { name, permits: 1, of: 1, isBeside: false }
+    this.#share = { name, permits: 1, of: 1 }
     this.#parts = parts
   }
 
@@ -93,21 +92,17 @@ class LockUse {
     return troupe.lock(name, { ttl, lockDelay, timeout, wait: random.next() < 0.9 })
   }
 
-  /**
-   * Increments the register. The first write repeats the old value under the new token: after that, the register
-   * refuses older tokens, so the value is known.
-   */
+  /** Increments the register. Only the fence keeps a former holder from changing the value that this one has read. */
   async #count(hold: LockHold, steps: number): Promise<boolean> {
     const { troupe, context } = this.#parts
     const { random } = context
     const found = await attempt(troupe.map(registers).get(this.#share.name, { timeout: CALL_MS }))
     if (found.outcome !== 'ok') return false
     let count = found.value?.value.count ?? 0
-    if (!(await hold.write({ count }, { ifRevision: found.value?.revision ?? 0n }))) return false
     for (let step = 0; step < steps; step++) {
       await hold.stay(random.below(200))
       count++
-      if (!(await hold.write({ count }, { count }))) return false
+      if (!(await hold.write({ count }, count))) return false
       if (random.next() < 0.3) await hold.send()
       if (random.next() < 0.1) await hold.verify()
     }

@@ -30,8 +30,7 @@ export function shareWorkload({ scenario, random, coverage }: WorkloadPorts): Wo
   // Expect quiet only without faults and with long leases: a lease that is shorter than some round trips expires
   // without any fault, together with the candidate's place in line.
   const isQuiet = scenario.faults.length === 0 && terms.ttl > 20 * scenario.network.delayMs[1]
-  const hasOneShard = scenario.shards === 1
-  const log: ShareLog = { events: [], coverage, working: new Set(), isAudited: false, hasOneShard, waiting: new Map() }
+  const log: ShareLog = { events: [], coverage, working: new Set(), isAudited: false, waiting: new Map() }
   const rules = { terms, isQuiet }
   return {
     programs: [
@@ -110,18 +109,17 @@ class Holder {
   }
 
   async permit(): Promise<boolean> {
-    const { permits: of, isBeside } = this.#rules.terms
+    const { permits: of } = this.#rules.terms
     const asked = this.#parts.context.now()
     const lock = await this.take('gate')
-    if (lock !== undefined) await this.#keep(this.#hold(lock, { name: 'gate', permits: 1, of, isBeside }, asked))
+    if (lock !== undefined) await this.#keep(this.#hold(lock, { name: 'gate', permits: 1, of }, asked))
     return lock !== undefined
   }
 
   async book(isShared: boolean): Promise<boolean> {
-    const { isBeside } = this.#rules.terms
     const asked = this.#parts.context.now()
     const lock = await this.take('book', isShared)
-    const share = { name: 'book', permits: isShared ? 1 : SHARES, of: SHARES, isBeside }
+    const share = { name: 'book', permits: isShared ? 1 : SHARES, of: SHARES }
     if (lock !== undefined) await this.#keep(this.#hold(lock, share, asked))
     return lock !== undefined
   }
@@ -136,7 +134,7 @@ class Holder {
     const got = await attempt(campaign, 'LEASE_LOST')
     log.waiting.delete(name)
     if (got.outcome !== 'ok') return false
-    const hold = this.#hold(got.value, { name: 'office', permits: 1, of: 1, isBeside: false }, asked)
+    const hold = this.#hold(got.value, { name: 'office', permits: 1, of: 1 }, asked)
     if (random.next() < 0.5) await this.#keep(hold)
     else await this.#handOver(hold)
     return true

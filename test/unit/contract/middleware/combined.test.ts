@@ -43,3 +43,17 @@ test('transactions run in the engine of maps, and one that no outbox can serve c
   await expect(sending).rejects.toMatchObject({ code: 'UNSUPPORTED', details: { effect: 'send' } })
   expect((await troupe.map(counts).get('a'))?.value).toBe(1)
 })
+
+test('a fence is refused for data in another engine than its lock', async () => {
+  const [home, other] = [memoryDriver(), memoryDriver()]
+  const [counts, near, far] = [defineMap<number>('counts'), defineQueue<number>('near'), defineQueue<number>('far')]
+  await using troupe = await open({ drivers: { maps: other, locks: home, queues: { near: home, far: other } } })
+  const fence = await troupe.lock('billing')
+  for (const write of [
+    () => troupe.map(counts).set('a', 1, { fence }),
+    () => troupe.transaction((t) => t.set(counts, 'a', 1), { fence }),
+    () => troupe.queue(far).send(1, { fence }),
+  ])
+    await expect(write()).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+  await troupe.queue(near).send(1, { fence })
+})

@@ -31,9 +31,9 @@ import {
 import { KEY_COMMAND, NO_EXPIRY } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
 import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { QUEUE_COMMAND, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import type { HeldRanges } from '../../../format/command/range.ts'
-import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
+import { TOPIC_COMMAND, TOPIC_QUERY } from '../../../format/command/topic.ts'
 import { forEachPart, type Part } from '../../../format/command/transaction.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { IntentView } from '../table/leader-view.ts'
@@ -42,7 +42,7 @@ import { dated } from '../table/on-calendar.ts'
 import { setOutcome } from '../table/reply.ts'
 import { type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 import { Claim, type Claims } from './claims.ts'
-import { demandedIn, isOrdered, lockOf, locksOf, partsIn, readOrder, without, writesIn } from './locks.ts'
+import { demandedIn, isOrdered, lockOf, locksOf, ordersIn, partsIn, without, writesIn } from './locks.ts'
 import type { Locks } from './range-locks.ts'
 import { enqueue, grant, isGranted, lapsedIn } from './reservations.ts'
 import { IntentState } from './snapshot.ts'
@@ -52,6 +52,11 @@ const PREPARE: CommandHead = { kind: INTENT_COMMAND.prepare, session: 0, sequenc
 const DELETE: CommandHead = { ...PREPARE, kind: COMMAND.delete }
 /** The parts of a `prepare` that name keys. None of them can fail when it is applied later. */
 const PREPARED: ReadonlySet<number> = new Set([COMMAND.set, COMMAND.delete, COMMAND.expect, KEY_COMMAND.put])
+/** The queries that show what a queue or topic has. Each begins with its name. */
+const SENT_QUERIES: ReadonlySet<number> = new Set([
+  ...(['stats', 'peek', 'find', 'keyStats', 'keyPeek'] as const).map((name) => QUEUE_QUERY[name]),
+  ...(['fetch', 'offsets', 'count'] as const).map((name) => TOPIC_QUERY[name]),
+])
 /** The size of `[count u16, length u32]`, after which the first part of a transaction begins. */
 const FIRST_PART_AT = 6
 /** V8 keeps an array of up to this size in its heap, and must move it out for the first view. */
@@ -107,14 +112,7 @@ export class IntentTable implements Table, IntentView {
   }
 
   orders(): readonly Order[] {
-    const orders: Order[] = []
-    for (const body of this.preparedBodies()) {
-      const reader = partsIn(body)
-      forEachPart(reader, body.length, (kind) => {
-        if (isOrdered(kind)) orders.push(readOrder(kind, reader))
-      })
-    }
-    return orders
+    return this.preparedBodies().flatMap(ordersIn)
   }
 
   overdue(now: LeaderMicros): ReadonlyMap<number, number> {
@@ -170,14 +168,23 @@ export class IntentTable implements Table, IntentView {
 
   #awaitedBy(query: ByteReader): readonly number[] {
     const kind = query.u8()
+    if (SENT_QUERIES.has(kind)) {
+      const name = query.text()
+      const isMeant = (order: Order): boolean => order.name === name && TABLE[order.kind] === tableOf(kind)
+      return this.#holding(({ body }) => ordersIn(body).some(isMeant))
+    }
     if (tableOf(kind) !== TABLE.map || kind === QUERY.usage) return []
     if (kind === QUERY.get) {
       const holder = this.#claims.holderOf(lockOf(query.text(), query.text()))
       return holder === undefined ? [] : [holder.ticket]
     }
     const selection = selectionOf(kind, query)
+    return this.#holding(({ locks }) => writesIn(locks, selection))
+  }
+
+  #holding(isMeant: (claim: Claim) => boolean): readonly number[] {
     return [...this.#claims.all.values()]
-      .filter(({ state, locks }) => state === 'holding' && writesIn(locks, selection))
+      .filter((claim) => claim.state === 'holding' && isMeant(claim))
       .map(({ ticket }) => ticket)
   }
 

@@ -99,6 +99,16 @@ export function partsIn(bytes: Uint8Array, start = 0, end: number = bytes.length
   return reader
 }
 
+/** Returns the orders of the messages and records in the body of a `prepare`. */
+export function ordersIn(body: Uint8Array): readonly Order[] {
+  const orders: Order[] = []
+  const reader = partsIn(body)
+  forEachPart(reader, body.length, (kind) => {
+    if (isOrdered(kind)) orders.push(readOrder(kind, reader))
+  })
+  return orders
+}
+
 function addEvicted(locks: Map<string, boolean>, reader: ByteReader, end: number): void {
   const map = reader.text(KEY_LIMIT_BYTES)
   locks.set(map, false)

@@ -214,6 +214,15 @@ describe('latches, barriers and once', () => {
     expect([await troupe.once('o', task), await troupe.once('o', task)]).toEqual([undefined, undefined])
   })
 
+  test.each([
+    ['a function', () => {}],
+    ['too large', new Uint8Array(2 ** 21)],
+  ])('later callers of `once` get an error if the result is %s, and the task does not run again', async (_, result) => {
+    const { troupe } = openWorld()
+    expect(await troupe.once('o', () => result)).toBe(result)
+    await expect(troupe.once('o', () => 1)).rejects.toMatchObject({ code: 'UNSERIALIZABLE' })
+  })
+
   test('`once` runs its task again only after the task has failed', async () => {
     const { troupe } = openWorld()
     let runs = 0

@@ -213,10 +213,11 @@ test('a late copy of a transaction with an unknown outcome undoes no later write
 
 test('a fenced write keeps its place although the driver has not connected yet', async () => {
   const world = new World({ shards: 2, direct: true })
+  const terms = { permits: 1, of: 1, ttl: 60_000, lockDelay: 0, wait: false, value: text('') }
+  const { name, token } = await world.time.until(world.driver().locks.acquire('lock', terms))
+  const fence = { name, token }
   const { maps } = world.driver()
   treat(world, 'not-leader')
-  // The lock lives in the other shard, so the key's shard accepts any token that is not outdated.
-  const fence = { name: 'lock', token: 1n }
   const [sharding, lock] = [new HashSharding(2), placeOfLock(fence.name)]
   const key = required(
     ['a', 'b', 'c', 'd', 'e'].find((each) => sharding.shardOf('m', each) !== sharding.shardOf(lock.map, lock.key)),

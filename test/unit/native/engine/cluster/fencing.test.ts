@@ -37,12 +37,13 @@ async function codesOf(writes: readonly Promise<unknown>[]): Promise<string[]> {
 }
 
 describe('fencing tokens of a lock', () => {
-  test('once a shard has accepted a write with a fencing token, it refuses writes with older tokens', async () => {
+  test('no write with an older token follows one with a newer token, although leaders change', async () => {
     const { cluster, driver } = await started()
     const holds: Hold[] = []
     const writes: Promise<unknown>[] = []
     const write = ({ name, token }: Hold, key: string) => {
       writes.push(driver.maps.set('m', key, bytes(`${token}`), { fence: { name, token } }).catch(() => {}))
+      return writes.at(-1)
     }
     const written = new Map<string, bigint[]>()
     const watching = async () => {
@@ -56,6 +57,7 @@ describe('fencing tokens of a lock', () => {
     for (let round = 0; round < 12; round++) {
       const hold = await done(cluster, driver.locks.acquire('l', MUTEX))
       holds.push(hold)
+      await done(cluster, Promise.all(KEYS.map((key) => write(hold, key))))
       // Let the last four holders write in any order, without waiting for each other.
       for (const key of KEYS) for (const each of holds.slice(-4)) if (cluster.random.below(3) === 0) write(each, key)
       const node = cluster.nodes[round % 3]
@@ -73,7 +75,7 @@ describe('fencing tokens of a lock', () => {
     expect(new Set([...written.values()].flat()).size).toBeGreaterThan(8)
   })
 
-  test('after the first write of a new lock holder to a shard, the former holder can write to no key of that shard', async () => {
+  test('a former holder can write to no key, neither before the next holder has written nor afterwards', async () => {
     const { cluster, driver } = await started()
     const old = await done(cluster, driver.locks.acquire('l', MUTEX))
     await done(cluster, old.release({}))
@@ -81,9 +83,7 @@ describe('fencing tokens of a lock', () => {
     const set = (key: string, { name, token }: Hold) =>
       driver.maps.set('m', key, bytes('v'), { fence: { name, token } })
     const before = await done(cluster, codesOf(KEYS.map((key) => set(key, old))))
-    // The lock's own shard knows the new holder. The others have not heard of it yet.
-    expect(new Set(before)).toEqual(new Set(['ok', 'FENCED']))
-    expect(before.filter((code) => code === 'ok').length).toBeGreaterThan(KEYS.length / 2)
+    expect(new Set(before)).toEqual(new Set(['FENCED']))
     await done(cluster, Promise.all(KEYS.slice(20).map((key) => set(key, next))))
     expect(new Set(await done(cluster, codesOf(KEYS.map((key) => set(key, old)))))).toEqual(new Set(['FENCED']))
     const remove = KEYS.map((key) => driver.maps.delete('m', key, { fence: { name: 'l', token: old.token } }))

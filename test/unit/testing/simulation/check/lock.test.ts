@@ -26,7 +26,6 @@ const write = (token: bigint, position: bigint | undefined, more: Partial<Fenced
   place: 'register l',
   token,
   count: undefined,
-  isBeside: false,
   invokedAt: 0,
   returnedAt: 1,
   outcome: position === undefined ? 'fenced' : 'ok',
@@ -61,12 +60,8 @@ describe('checkLocks accepts', () => {
     ['as many holders as there are permits', [share(1n, 30, 1), share(2n, 30, 1), share(3n, 30, 1), share(40n, 50, 3)]],
     ['an office that was handed over', [grant(5n, 0, 3), handover(5n, 'holder of 7'), grant(7n, 4, 9)]],
     [
-      "a write of an older reader after a newer one in the lock's shard",
-      [share(1n, 30, 1), share(2n, 30, 1), write(2n, 5n, { isBeside: true }), write(1n, 9n, { isBeside: true })],
-    ],
-    [
-      'a refused write of an older reader in another shard',
-      [share(1n, 30, 1), share(2n, 30, 1), write(2n, 5n), write(1n, undefined)],
+      'a write of an older reader after a newer one',
+      [share(1n, 30, 1), share(2n, 30, 1), write(2n, 5n), write(1n, 9n)],
     ],
     ['a verified token that is held', [grant(5n, 0, 10), verify(5n, 5, true)]],
     ['a key that its lease has deleted, and one that it no longer had', [attached(false, false), attached(true, true)]],
@@ -111,14 +106,19 @@ describe('checkLocks reports', () => {
       [grant(5n, 0, 30), write(5n, undefined, { invokedAt: 7, returnedAt: 8 })],
     ],
     [
-      "a refused write of an older reader in the lock's shard",
+      'a refused write of an older reader',
       /refused token 1/,
-      [share(1n, 30, 1), share(2n, 30, 1), write(2n, 5n), write(1n, undefined, { isBeside: true, returnedAt: 8 })],
+      [share(1n, 30, 1), share(2n, 30, 1), write(2n, 5n), write(1n, undefined, { returnedAt: 8 })],
     ],
     [
-      "an accepted write after the release in the lock's shard",
+      'an accepted write after the release',
       /accepted token 5 at 20, which was released by 12/,
-      [grant(5n, 0, 10, { releasedAt: 12 }), write(5n, 9n, { isBeside: true, invokedAt: 20, returnedAt: 21 })],
+      [grant(5n, 0, 10, { releasedAt: 12 }), write(5n, 9n, { invokedAt: 20, returnedAt: 21 })],
+    ],
+    [
+      'an accepted write after the lock has passed on, although the next holder has not written',
+      /accepted token 5 at 20, after 7 was granted/,
+      [grant(5n, 0, 3), grant(7n, 10, 30), write(5n, 9n, { invokedAt: 20, returnedAt: 21 })],
     ],
     ['a lost update', /an update was lost/, [write(5n, 8n, { count: 1 }), write(7n, 10n, { count: 1 }), final(1)]],
     [
