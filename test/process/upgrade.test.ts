@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../src/base/random.ts'
-import { LEVEL, LEVEL_0_2, LEVEL_0_5, LEVEL_0_6 } from '../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_2, LEVEL_0_6 } from '../../src/native/format/command/level.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'
 import { BULKY, SLACK_MS } from '../adapter/conform.ts'
@@ -81,10 +81,10 @@ for (const [kind, options] of Object.entries({ 'no secret': {}, 'a secret': { se
       await Promise.all(loads.map((load) => load.stop()))
       for (const load of loads)
         expect(await stage.finish(load, client, { ...half, longestWriteMs: 1500 })).toEqual({ failed: [], unknown: 0 })
-      const message = expect.stringContaining('upgrade it to Troupe 0.6.0')
-      if (isRefused) await expect(open({ ...options, connect: cluster.addresses })).rejects.toMatchObject({ message })
-      if (before === LEVEL_0_5)
-        await expect(earlier.cluster.status({ timeout: 1000 })).rejects.toMatchObject({ cause: { message } })
+      const opened = await open({ ...options, connect: cluster.addresses }).then((again) => again.close(), String)
+      const called = await earlier.cluster.status({ timeout: 1000 }).catch(({ cause }: Error) => String(cause))
+      const toldToUpgrade = [opened, called].map((text) => typeof text === 'string' && text.includes('upgrade it to'))
+      expect(toldToUpgrade).toEqual([isRefused, isRefused])
       // A version with the same level can still return.
       const outcome = await restart(first, 'earlier').then(() => 'has returned', String)
       expect(outcome).toContain(before === LEVEL ? 'has returned' : 'VERSION_SKEW')

@@ -221,14 +221,14 @@ describe.each(KINDS)('beside version 0.5.0, with %s', (_, secret) => {
     const { engine: _engine, ...ofClient } = options
     await using client = await open({ ...ofClient, connect: [address] })
     const map = client.map(defineMap('cards'))
-    await until(async () => expect(await client.cluster.status()).toMatchObject({ level: LEVEL_0_6 }))
+    await expect.poll(() => client.cluster.status()).toMatchObject({ level: LEVEL_0_6 })
     await map.set('ann', 1)
     await node.close()
     const results: HandshakeResult[] = []
     await serveAsOldNode(secret, (result) => results.push(result), portOf(address))
     await until(() => expect(results[0]).toBeDefined())
     expect(results[0]).toMatchObject({ error: UPGRADE })
-    await until(() => expect(map.get('ann', { timeout: 20 })).rejects.toMatchObject({ message: UPGRADE.message }))
+    await expect.poll(() => map.get('ann', { timeout: 20 }).catch(String)).toEqual(UPGRADE.message)
     await expect(connectChannel(address, { credentials })).resolves.toMatchObject({ peer: { node: 'old' } })
   })
 })
