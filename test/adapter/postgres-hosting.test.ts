@@ -142,11 +142,14 @@ host all test,"app.project" 127.0.0.1/32 trust`,
     await expect(unknown).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   })
 
-  test('a login with `channel_binding=require` is bound to its channel, or warns once', async () => {
+  test('a login with `channel_binding=require` is bound to its channel, or refused', async () => {
     await connect(addressOf('owner:secret', '?sslmode=require&channel_binding=require'), { tls })
     expect(warnings).toEqual([])
-    await connect(addressOf('test', '?sslmode=require&channel_binding=require'), { tls })
-    expect(warnings).toEqual([expect.stringContaining('no channel binding')])
+    const trusted = connect(addressOf('test', '?channel_binding=require'), { tls })
+    await expect(trusted).rejects.toMatchObject({
+      code: 'UNAUTHENTICATED',
+      message: expect.stringContaining('channel binding'),
+    })
   })
 
   test('a program logs in with a new token after its old one has expired, as with IAM on RDS', async () => {

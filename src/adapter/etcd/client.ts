@@ -25,7 +25,7 @@ export interface Login {
    * The password. A function is called for each login, so that it can return a new password when the old one expires.
    */
   readonly password?: string | (() => string | Promise<string>)
-  /** Certificates for `https` addresses. */
+  /** Encrypts all connections, as an address with `https:` does, and gives their certificates. */
   readonly tls?: Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'passphrase' | 'servername'>
 }
 

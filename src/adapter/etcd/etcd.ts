@@ -3,7 +3,7 @@
 import { badArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Connection, FacetDriver, Facets } from '../../contract/contract.ts'
 import { listAddresses, urlOf } from '../shared/addresses.ts'
-import { badAddress, hasBrokenLogin, warnOfUnusedTls } from '../shared/server-url.ts'
+import { askedTls, badAddress, hasBrokenLogin } from '../shared/server-url.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
 import { EtcdClient, type Login } from './client.ts'
 import { EtcdLeases } from './lease.ts'
@@ -38,8 +38,11 @@ export function etcd(addresses: string | readonly string[], options: EtcdOptions
     throw badArgument('prefix', "printable ASCII that ends with '/', such as 'shop/'", prefix)
   }
   const urls = urlsOf(addresses)
-  warnOfUnusedTls(urls, 'https:', login.tls)
-  const client = new EtcdClient(urls, login)
+  const isSecure = 'tls' in askedTls(urls, login.tls)
+  const client = new EtcdClient(
+    isSecure ? urls.map(({ href }) => new URL(href.replace(/^http:/, 'https:'))) : urls,
+    login,
+  )
   const names = new EtcdKeys(prefix)
   const starts = new WatchStarts()
   const leases = new EtcdLeases(client, names)

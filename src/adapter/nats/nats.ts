@@ -4,7 +4,7 @@ import { badArgument, checkChoice, checkInteger, refuseUnknownOptions } from '..
 import type { BrokerLack, Connection, FacetDriver, Facets, Receipt } from '../../contract/contract.ts'
 import { listAddresses, urlOf } from '../shared/addresses.ts'
 import { BROKER_LACKS } from '../shared/queue/lacks.ts'
-import { badAddress } from '../shared/server-url.ts'
+import { askedTls, badAddress } from '../shared/server-url.ts'
 import { warn } from '../shared/warning.ts'
 import { JetStream } from './api.ts'
 import { checkDurability, checkMonitors, checkServer } from './check.ts'
@@ -107,7 +107,9 @@ export function nats(servers: string | readonly string[], options: NatsOptions =
   checkChoice('codec', codec, ['troupe', 'json'])
   checkChoice('durability', durability, ['disk', 'os'])
   checkPlacement(options, prefix)
-  const client = new NatsClient(addressesOf('an address of NATS', servers, 'nats://127.0.0.1:4222'), login)
+  const addresses = addressesOf('an address of NATS', servers, 'nats://127.0.0.1:4222')
+  const urls = addresses.map((address) => new URL(address))
+  const client = new NatsClient(addresses, { ...login, ...askedTls(urls, login.tls) })
   const monitors = monitor.length === 0 ? [] : addressesOf('`monitor`', monitor, 'http://127.0.0.1:8222')
   const api = new JetStream(client, domain)
   const receipt: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability }

@@ -28,7 +28,6 @@ const DIAL_MS: Millis = 5000
 const HEARTBEAT_S = 5
 /** The most bytes of a frame, which is RabbitMQ's default. All headers of a message must fit into one frame. */
 const FRAME_BYTES = 131_072
-const SECURE = 'amqps:'
 
 export function addressesOf(given: string | readonly string[]): readonly URL[] {
   return listAddresses('addresses', "an array of at least one address, such as 'amqp://127.0.0.1:5672'", given).map(
@@ -50,7 +49,7 @@ export function connectionOptions(
   { username, password, tls }: Pick<RabbitmqLogin, 'username' | 'tls'> & { readonly password: string | undefined },
   end: AbortSignal,
 ): ConnectionOptions {
-  const isSecure = url.protocol === SECURE || tls !== undefined
+  const isSecure = tls !== undefined
   const [hostname, usual] = [hostnameOf(url), loginOf(url)]
   // The client passes these options to `net.connect`, which also takes a signal.
   const socket = { signal: end, highWaterMark: SOCKET_BYTES } as unknown as NonNullable<ConnectionOptions['socket']>

@@ -6,6 +6,7 @@ import type { BrokerLack, Connection, Emulation, FacetDriver, Facets } from '../
 import { Backlog } from '../shared/backlog.ts'
 import { Calls } from '../shared/calls.ts'
 import { BROKER_LACKS } from '../shared/queue/lacks.ts'
+import { askedTls } from '../shared/server-url.ts'
 import { addressesOf, isAmazonMq, type RabbitmqLogin } from './address.ts'
 import { Envelopes } from './envelope.ts'
 import { lengthsOf } from './lengths.ts'
@@ -73,7 +74,11 @@ const DELAY: Emulation = {
 export function rabbitmq(addresses: string | readonly string[], options: RabbitmqOptions = {}): RabbitmqDriver {
   refuseUnknownOptions('rabbitmq', options, OPTIONS)
   const urls = addressesOf(addresses)
-  const { codec = 'troupe', streams: hasStreams = !urls.some(isAmazonMq), ...login } = options
+  const {
+    codec = 'troupe',
+    streams: hasStreams = !urls.some(isAmazonMq),
+    ...login
+  } = { ...options, ...askedTls(urls, options.tls) }
   checkChoice('codec', codec, ['troupe', 'json'])
   checkFlag('streams', hasStreams)
   // Publish over a connection of its own: RabbitMQ stops reading from connections that send while it lacks memory.

@@ -22,8 +22,8 @@ export interface RedisLogin {
    */
   readonly password?: string | (() => string | Promise<string>)
   /**
-   * The certificates that addresses with `rediss:` need. `servername` is the name that the certificate of each server
-   * must have; by default the name in its address.
+   * Encrypts all connections, as an address with `rediss:` does. `servername` is the name that the certificate of each
+   * server must have; by default the name in its address.
    */
   readonly tls?: {
     readonly ca?: string | Buffer
@@ -37,7 +37,7 @@ export type Client = Redis
 
 /** The settings that the connections to several servers share. */
 export interface Access extends RedisLogin {
-  /** Tells the database, whether to use TLS, and the default login. */
+  /** Tells the database and the default login. */
   readonly url: URL
   /** After how long without an answer the connection is closed. */
   readonly silenceMs: Millis
@@ -57,7 +57,7 @@ export async function openConnection({ host, port }: Place, access: Access, call
     port,
     username,
     password: await secretOf(password, calls),
-    ...(url.protocol === 'rediss:' && { tls: tlsOf(host, access) }),
+    ...(access.tls && { tls: tlsOf(host, access) }),
     db: Number(url.pathname.slice(1) || 0),
     connectTimeout: silenceMs,
     socketTimeout: silenceMs,

@@ -3,7 +3,7 @@
 import { badArgument, checkChoice, checkFlag, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Connection, FacetDriver, Facets, Receipt } from '../../contract/contract.ts'
 import { listAddresses, urlOf } from '../shared/addresses.ts'
-import { badAddress, hasBrokenLogin, warnOfUnusedTls } from '../shared/server-url.ts'
+import { askedTls, badAddress, hasBrokenLogin } from '../shared/server-url.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
 import { RedisBatches } from './batches.ts'
 import type { RedisLogin } from './connect.ts'
@@ -98,12 +98,11 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
   if (durability !== undefined) checkChoice('durability', durability, ['memory'])
   if (sentinel !== undefined) checkSentinel(sentinel, cluster)
   const urls = urlsOf(addresses)
-  warnOfUnusedTls(urls, 'rediss:', login.tls)
   const isCluster = sentinel === undefined ? (cluster ?? (urls.length > 1 || undefined)) : false
   const scripts = [QUEUE_SCRIPTS, MAP_SCRIPTS, SWEEPER_SCRIPTS, TOPIC_SCRIPTS].flatMap((each) =>
     Object.values<Script>(each),
   )
-  const link = new RedisLink({ ...login, addresses: urls, isCluster, sentinel, scripts })
+  const link = new RedisLink({ ...login, ...askedTls(urls, login.tls), addresses: urls, isCluster, sentinel, scripts })
   const names = new RedisKeys(prefix)
   const settings = new Settings(link, allowEviction, durability === 'memory')
   const batches = new RedisBatches(link)

@@ -3,7 +3,6 @@
 import { unescape as unescapeUrl } from 'node:querystring'
 import { badArgument } from '../../base/argument.ts'
 import type { TroupeError } from '../../base/error.ts'
-import { warn } from './warning.ts'
 
 /** Returns the name or IP address of a server, without the brackets of IPv6. */
 export function hostnameOf({ hostname }: URL): string {
@@ -37,12 +36,14 @@ export function badAddress(
   return badArgument(name, rule, address.replace(/^(\w+:\/\/)?.*@/s, '$1…@'), { remedy })
 }
 
-/** Warns if the program passes certificates, but an address asks for no encryption. */
-export function warnOfUnusedTls(urls: readonly URL[], secure: string, tls: object | undefined): void {
-  const plain = urls.find(({ protocol }) => protocol !== secure)
-  if (tls === undefined || plain === undefined) return
-  warn(
-    'TLS_UNUSED',
-    `the connection to ${plain.host} is not encrypted, despite \`tls\`: begin its address with ${secure}//`,
-  )
+/** Whether a parameter of an address asks for encryption, such as `ssl=true` or `channel_binding=require`. */
+export function asksForTls([name, value]: readonly [string, string]): boolean {
+  return value === 'require' || (/ssl|tls|cert/i.test(name) && !/^(?:false|0|no|off|disable|postgres)?$/i.test(value))
+}
+
+/** Returns the options of TLS for all connections of a driver, if its option or any of its addresses asks for TLS. */
+export function askedTls<Tls extends object>(urls: readonly URL[], tls: Tls | undefined): { tls?: Partial<Tls> } {
+  const asks = (url: URL): boolean =>
+    /^(?:rediss|amqps|https|tls):/.test(url.href) || [...url.searchParams].some(asksForTls)
+  return tls || urls.some(asks) ? { tls: { ...tls } as Partial<Tls> } : {}
 }

@@ -144,9 +144,9 @@ async function connect({ region, endpoint, credentials }: SqsAccess): Promise<Cl
   const settings = {
     ...(region && { region }),
     ...(credentials && { credentials }),
-    // Use only the given `endpoint`, if there is one: the addresses of queues name a host too, to which no request may
-    // go then.
-    ...(endpoint && { endpoint, useQueueUrlAsEndpoint: false }),
+    ...(endpoint && { endpoint }),
+    // The address of a queue names a host too, and a server behind a proxy with TLS begins it with `http:`.
+    useQueueUrlAsEndpoint: false,
     // Let the driver repeat requests itself, because it knows which ones may be repeated.
     maxAttempts: 1,
     requestHandler: { connectionTimeout: CONNECT_MS, httpAgent: agent, httpsAgent: agent },

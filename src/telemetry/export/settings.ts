@@ -100,16 +100,17 @@ function otlpCollector(
     // The option always names a port for HTTP, while a variable now names one for gRPC.
     if (place.source.startsWith('OTEL_')) return undefined
   }
-  const file = (setting: string): string | undefined =>
-    place.url.startsWith('https:') ? variables.text(...names(setting)) : undefined
+  const file = (setting: string): string | undefined => variables.text(...names(setting))
+  const files = { ca: file('CERTIFICATE'), cert: file('CLIENT_CERTIFICATE'), key: file('CLIENT_KEY') }
   const [own, general] = names('HEADERS')
   return {
     ...place,
+    url: Object.values(files).some(Boolean) ? place.url.replace(/^http:/i, 'https:') : place.url,
     headers: { ...variables.headers(general), ...variables.headers(own) },
     isBinary: protocol === 'http/protobuf',
     isCompressed: variables.choice(['gzip', 'none'], ...names('COMPRESSION')) === 'gzip',
     timeoutMs: variables.timeout(...names('TIMEOUT')),
-    files: { ca: file('CERTIFICATE'), cert: file('CLIENT_CERTIFICATE'), key: file('CLIENT_KEY') },
+    files,
   }
 }
 

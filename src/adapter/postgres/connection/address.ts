@@ -4,10 +4,12 @@
  */
 
 import { readFile } from 'node:fs/promises'
+import process from 'node:process'
 import type { ConnectionOptions } from 'node:tls'
 import { badArgument, checkChoice } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
 import { decodePem } from '../../../base/value/encoding.ts'
+import { asksForTls } from '../../shared/server-url.ts'
 
 export interface Host {
   readonly host: string
@@ -24,7 +26,6 @@ export interface Address {
   readonly rest: string
   /** The servers of which one is the primary. The list is empty if the address has one host, which is in `rest`. */
   readonly hosts: readonly Host[]
-  /** Undefined leaves the choice to the environment variable `PGSSLMODE`. */
   readonly tls: Tls | false | undefined
   readonly parameters: ReadonlyMap<string, string>
   /** How long an attempt to connect may take. */
@@ -50,7 +51,7 @@ const OWN: readonly string[] = [
 export function addressOf(url: string, tls: boolean | ConnectionOptions | undefined): Address {
   const [, begin, authority = '', path = '', query = ''] = (typeof url === 'string' && PARTS.exec(url)) || []
   if (begin === undefined) throw badAddress(url)
-  const parameters = new Map(new URLSearchParams(query))
+  const parameters = withVariables(new URLSearchParams(query), tls !== undefined)
   const hosts = hostsOf(url, authority, parameters)
   const taken = hosts.length === 0 ? OWN : [...OWN, 'host', 'port']
   const left = query.split('&').filter((pair) => pair !== '' && !taken.includes(pair.replace(/=.*/s, '')))
@@ -62,6 +63,14 @@ export function addressOf(url: string, tls: boolean | ConnectionOptions | undefi
     parameters,
     connectMs: Math.min(MOST_CONNECT_MS, Math.max(LEAST_CONNECT_MS, connectMs)),
   }
+}
+
+/** Adds libpq's variables for encryption, such as `PGSSLMODE`. That one cannot weaken what the program asks for. */
+function withVariables(written: URLSearchParams, hasOption: boolean): Address['parameters'] {
+  const hasMode = hasOption || written.has('ssl') || [...written].some(asksForTls)
+  const names = [...(hasMode ? [] : ['sslmode']), 'requiressl', 'channel_binding', ...Object.keys(FILES)]
+  const set = names.map((name) => [name, process.env[`PG${name.replace('_', '').toUpperCase()}`] ?? ''] as const)
+  return new Map([...set.filter(([, value]) => value !== ''), ...written])
 }
 
 /** Adds the files that the address names to options that lack them. Call it for each connection: certificates change. */
@@ -101,8 +110,7 @@ function hostsOf(url: string, authority: string, parameters: Address['parameters
 function tlsOf(parameters: Address['parameters'], option: boolean | ConnectionOptions | undefined): Address['tls'] {
   const mode = parameters.get('sslmode') || parameters.get('ssl')
   const isOff = mode === 'disable' || mode === '0' || mode === 'false'
-  const isAsked =
-    mode || parameters.get('sslnegotiation') === 'direct' || Object.keys(FILES).some((name) => parameters.get(name))
+  const isAsked = mode || [...parameters].some(asksForTls)
   if (!option && (isOff || !isAsked)) return isOff ? false : option
   const given = typeof option === 'object' ? option : {}
   return { ...checksOf(mode, parameters, given.ca !== undefined || parameters.has('sslrootcert')), ...given }

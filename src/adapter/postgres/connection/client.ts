@@ -3,10 +3,10 @@
 import { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
+import { TroupeError } from '../../../base/error.ts'
 import { missingClient } from '../../../contract/errors.ts'
 import { tooOld } from '../../../platform/system/library-versions.ts'
 import type { Secret } from '../../shared/secret.ts'
-import { warn } from '../../shared/warning.ts'
 import { type Address, addTlsFiles, type Host } from './address.ts'
 import { isCancelledWait } from './confirmation.ts'
 import { TYPES } from './encoding.ts'
@@ -73,8 +73,7 @@ export async function loadClient(login: Login): Promise<NewClient> {
   const { default: pg } = await import('pg').catch((cause: unknown) => {
     throw missingClient('PostgreSQL', 'pg@8', cause)
   })
-  const binding = new ChannelBinding(login.address)
-  return (route) => adapt((other) => prepare(pg.Client, login, other), route, login.address, binding)
+  return (route) => adapt((other) => prepare(pg.Client, login, other), route, login.address)
 }
 
 /** A client that has not connected yet. */
@@ -104,7 +103,7 @@ function prepare(PgClient: typeof Client, { address, password }: Login, route: R
   return { client, socket, connect }
 }
 
-function adapt(make: (route: Route) => Prepared, route: Route, address: Address, binding: ChannelBinding): OwnClient {
+function adapt(make: (route: Route) => Prepared, route: Route, address: Address): OwnClient {
   const { client, socket, connect } = make(route)
   const end = client.end.bind(client)
   const own = Object.assign(client, {
@@ -114,7 +113,7 @@ function adapt(make: (route: Route) => Prepared, route: Route, address: Address,
     isUnconfirmed: false as boolean,
     async logIn(): Promise<OwnClient> {
       try {
-        await binding.check(client, connect)
+        await (address.parameters.get('channel_binding') === 'require' ? connectBound(client, connect) : connect())
         await route.admit?.(own)
         return own
       } catch (error) {
@@ -171,25 +170,22 @@ function configOf(address: Address, { name }: Route, tls: ConnectionOptions | fa
   return config
 }
 
-/** Warns once if the address requires channel binding and a login has none. `pg` can only offer it. */
-class ChannelBinding {
-  #isDue: boolean
-
-  constructor({ parameters }: Address) {
-    this.#isDue = parameters.get('channel_binding') === 'require'
-  }
-
-  async check(client: Client, logIn: () => Promise<unknown>): Promise<void> {
-    let offered: readonly string[] = []
-    client.connection.once('authenticationSASL', ({ mechanisms }: { readonly mechanisms: readonly string[] }) => {
-      offered = mechanisms
-    })
-    await logIn()
-    if (!this.#isDue || ('enableChannelBinding' in client && offered.includes('SCRAM-SHA-256-PLUS'))) return
-    this.#isDue = false
-    warn(
-      'TROUPE_POSTGRES',
-      'the address of PostgreSQL has `channel_binding=require`, and the login had no channel binding: it needs TLS, SCRAM and pg 8.14 or later',
-    )
-  }
+/** Refuses a login without channel binding, before the password leaves. `pg` can only offer the binding. */
+async function connectBound(client: Client, connect: () => Promise<void>): Promise<void> {
+  const { connection } = client
+  const unbound = new TroupeError(
+    'UNAUTHENTICATED',
+    'PostgreSQL offers no login with channel binding, which `channel_binding=require` asks for: use TLS, SCRAM and pg 8.14 or later, or remove this parameter',
+  )
+  const refuse = (): void => void connection.stream.destroy(unbound)
+  let isBound = false
+  connection.on('authenticationCleartextPassword', refuse).on('authenticationMD5Password', refuse)
+  connection.on('authenticationSASL', ({ mechanisms }: { readonly mechanisms: readonly string[] }) => {
+    if (!client.ssl || !('enableChannelBinding' in client) || !mechanisms.includes('SCRAM-SHA-256-PLUS')) refuse()
+  })
+  connection.once('authenticationSASLFinal', () => {
+    isBound = true
+  })
+  await connect()
+  if (!isBound) throw unbound
 }

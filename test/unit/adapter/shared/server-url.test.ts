@@ -5,7 +5,6 @@ import { isAmazonMq } from '../../../../src/adapter/rabbitmq/address.ts'
 import { rabbitmq } from '../../../../src/adapter/rabbitmq/rabbitmq.ts'
 import { redis } from '../../../../src/adapter/redis/redis.ts'
 import { listAddresses } from '../../../../src/adapter/shared/addresses.ts'
-import { warning } from '../../../adapter/hosted.ts'
 
 test.each([
   ['http', etcd],
@@ -28,12 +27,6 @@ test('a comma separates addresses, except in a login', () => {
     'amqp://u:a,b@one',
     'amqp://u:c@two',
   ])
-})
-
-test('certificates for an address without encryption cause a warning', async () => {
-  const warned = warning('TLS_UNUSED')
-  await redis('redis://127.0.0.1:1', { tls: {} }).close()
-  expect(await warned).toContain('rediss://')
 })
 
 test('the driver for RabbitMQ recognises Amazon MQ by its host', () => {

@@ -68,7 +68,6 @@ const WRONG: Variables = {
   [`${OTLP}TRACES_ENDPOINT`]: 'ann:marker@collector:4318',
   [`${OTLP}PROTOCOL`]: 'grpc',
   [`${OTLP}COMPRESSION`]: 'zstd',
-  [`${OTLP}CERTIFICATE`]: 'not-for-http.pem',
   [`${OTLP}INSECURE`]: 'true',
 }
 
@@ -77,6 +76,12 @@ test.each(Object.entries(WRONG))('%s=%s changes nothing, and one warning names i
   expect({ ...settings, warnings: [] }).toEqual(readOtel({}, OPTION, false))
   expect(warnings).toEqual([expect.stringContaining(name)])
   expect(warnings.join()).not.toContain('marker')
+})
+
+test.each(['CERTIFICATE', 'CLIENT_CERTIFICATE', 'TRACES_CLIENT_KEY'])('%s turns http into https', (name) => {
+  const settings = readOtel({ [OTLP + name]: 'file.pem' }, OPTION, false)
+  expect(JSON.stringify(readOtel({}, OPTION, false))).not.toContain('https:')
+  expect(JSON.stringify(settings)).toMatch(/https:[^"]+\/v1\/traces/)
 })
 
 test('empty variables count as not set', () => {
