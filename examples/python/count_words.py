@@ -1,7 +1,8 @@
 """Counts the words of the documents in a queue. Start a node, and then this worker:
 
     troupe start --http 127.0.0.1:7480
-    TROUPE_URLS=http://127.0.0.1:7480 TROUPE_TOKEN=$(troupe token) python3 count_words.py
+    export TROUPE_TOKEN=$(troupe token --grant consume:queue:documents --grant write:map:word-counts --grant write:queue:notifications)
+    TROUPE_URLS=http://127.0.0.1:7480 python3 count_words.py
 
 A message looks like {"name": "letter", "pages": ["Dear Ann", "Yours, Bob"]}.
 """

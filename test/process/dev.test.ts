@@ -90,6 +90,8 @@ describe('one `troupe dev`', () => {
     const connect = ['--connect', nodes.map((node) => node.address).join(',')]
     expect(await troupe(['map', 'set', 'greetings', 'hello', 'Hi', ...connect])).toMatchObject({ code: 0 })
     const [page = '', token] = events(dev, 'ready')[0]?.console.split('#token=') ?? []
+    const { until: end } = JSON.parse(Buffer.from(token?.split('.')[0] ?? '', 'base64url').toString())
+    expect(end).toBeLessThanOrEqual(Date.now() + 12 * 3_600_000)
     const shown = await fetch(`${page}api/value?map=greetings&key=hello`, {
       headers: { authorization: `Bearer ${token}` },
     })

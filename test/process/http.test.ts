@@ -17,6 +17,15 @@ async function token(...words: readonly string[]): Promise<string> {
   return stdout.trim()
 }
 
+test('a token without grants ends after 12 hours, unless `--for` names another time', async () => {
+  const hoursOf = async (...words: readonly string[]): Promise<number | undefined> => {
+    const { until } = JSON.parse(await token('--json', ...words))
+    return until && Math.ceil((until - Date.now()) / 3_600_000)
+  }
+  expect([await hoursOf(), await hoursOf('--namespace', 'shop'), await hoursOf('--for', '2d')]).toEqual([12, 12, 48])
+  expect(await hoursOf('--grant', 'read:cluster')).toBeUndefined()
+})
+
 /** The status of an answer and its JSON; undefined if nobody answers. */
 async function ask(url: string, options: RequestInit = {}): Promise<{ status: number; body: unknown } | undefined> {
   const response = await fetch(url, options).catch(() => undefined)

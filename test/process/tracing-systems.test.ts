@@ -9,7 +9,7 @@ import { fixedDelay } from '../../src/api/message/retry.ts'
 import { open } from '../../src/platform/open.ts'
 import { httpKey } from '../../src/platform/telemetry/http-key.ts'
 import { SPAN_ATTRIBUTES } from '../../src/telemetry/trace/attribute.ts'
-import { makeToken, OWNER } from '../../src/tool/server/access/token.ts'
+import { makeToken, ownerAt } from '../../src/tool/server/access/token.ts'
 import type { TraceAnswer, TracesAnswer } from '../../src/tool/server/schema/answer/telemetry.ts'
 import { signer } from '../../src/tool/telemetry/signer.ts'
 import { optionOf } from '../campaign.ts'
@@ -51,7 +51,7 @@ class TracedNode {
   }
 
   async read(path: string): Promise<unknown> {
-    const token = makeToken(OWNER, signer(httpKey({ secret: SECRET, secretFile: undefined }, () => {})))
+    const token = makeToken(ownerAt(Date.now()), signer(httpKey({ secret: SECRET, secretFile: undefined }, () => {})))
     const answer = await fetch(`${this.#url}${path}`, { headers: { authorization: `Bearer ${token}` } })
     return answer.json()
   }

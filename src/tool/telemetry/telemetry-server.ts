@@ -16,7 +16,7 @@ import type { Resource } from '../../telemetry/export/resource.ts'
 import { allocateMeters } from '../../telemetry/metric/memory.ts'
 import { Meters } from '../../telemetry/metric/meters.ts'
 import { programName } from '../../telemetry/span.ts'
-import { makeToken, OWNER, type Signer } from '../server/access/token.ts'
+import { makeToken, ownerAt, type Signer } from '../server/access/token.ts'
 import { watchWorkers } from '../server/diagnosis/silent-workers.ts'
 import type { HttpAnswer, HttpRequest } from '../server/http/exchange.ts'
 import type { HealthAnswer } from '../server/schema/answer/cluster.ts'
@@ -106,7 +106,11 @@ export class TelemetryServer implements ApiPorts {
     this.#server = await this.#listen()
     if (!data.hasEngine) await this.#serve(useDrivers(this.#ports, known))
     else if (data.connect.length > 0) await this.#serve(connectTo(data, this.#credentials, this.#ports, known))
-    this.#tell({ type: 'opened', port: this.#server?.port, ownerToken: makeToken(OWNER, signer(data.key)) })
+    this.#tell({
+      type: 'opened',
+      port: this.#server?.port,
+      ownerToken: makeToken(ownerAt(Date.now()), signer(data.key)),
+    })
     // Messages wait until somebody listens for them, so none is lost.
     this.#parent.on('message', (message: ToTelemetry) => {
       this.#receive(message).catch((error: unknown) => this.failed('a part of the HTTP server has failed', error))

@@ -5,7 +5,7 @@
 
 import { badArgument, defined } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
-import type { WallMillis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { ALL_NAMESPACES, isNamespace } from '../../../contract/convention/namespace.ts'
 import { type Grant, KINDS, parseGrant } from './grant.ts'
 
@@ -27,8 +27,12 @@ export interface Claims {
   readonly until?: WallMillis
 }
 
-/** The rights of the token that the console's address contains. */
-export const OWNER: Claims = { grants: ['admin'] }
+const OWNER_MS: Millis = 12 * 3_600_000
+
+/** The claims of a token for which nobody has named grants, such as that in the console's address. */
+export function ownerAt(now: WallMillis): Claims {
+  return { grants: ['admin'], until: now + OWNER_MS }
+}
 
 /** The rights of a request, and the name of its token for the audit. */
 export interface Identity {

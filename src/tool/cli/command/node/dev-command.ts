@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { aborted } from '../../../../call/aborts.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { consoleLink } from '../../../../platform/telemetry/telemetry.ts'
-import { OWNER } from '../../../server/access/token.ts'
+import { ownerAt } from '../../../server/access/token.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
 import { DEV_ADDRESSES } from '../../client/local-cluster.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
@@ -163,7 +163,7 @@ class Reporter {
 
   /** Returns the address of the console. Any node serves the console of the whole cluster, with the same token. */
   #consoleLink(): string {
-    return consoleLink(`http://${this.#nodes[0]?.place.http}`, signedToken(OWNER, this.#terminal))
+    return consoleLink(`http://${this.#nodes[0]?.place.http}`, signedToken(ownerAt(Date.now()), this.#terminal))
   }
 
   ended(node: NodeProcess, { how }: Ending): Promise<void> {

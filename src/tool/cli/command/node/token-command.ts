@@ -2,7 +2,7 @@
 
 import { defined } from '../../../../base/argument.ts'
 import { httpKey } from '../../../../platform/telemetry/http-key.ts'
-import { type Claims, makeToken, OWNER } from '../../../server/access/token.ts'
+import { type Claims, makeToken, ownerAt } from '../../../server/access/token.ts'
 import { signer } from '../../../telemetry/signer.ts'
 import { HELP_FLAG, secretIn } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
@@ -14,17 +14,20 @@ export const TOKEN_COMMAND: Command = {
   flags: {
     grant: { value: 'GRANT', help: 'a right of the token; may be repeated; default admin, which is everything' },
     namespace: { value: 'NAME', help: 'the only namespace that the token reaches; default: data without a namespace' },
-    for: { value: 'DURATION', help: 'how long the token is valid, such as 12h or 90d; default for ever' },
+    for: {
+      value: 'DURATION',
+      help: 'how long the token is valid, such as 12h or 90d; default 12h, or for ever with --grant',
+    },
     name: { value: 'NAME', help: 'the name under which the audit lists the actions of this token; default owner' },
     json: { help: 'print JSON' },
     ...HELP_FLAG,
   },
   examples: [
-    ['troupe token', 'everything; the same text each time'],
+    ['troupe token', 'everything, for 12 hours'],
     ['troupe token --grant read --for 12h', 'look at everything for 12 hours'],
     ["troupe token --grant consume:queue:orders --grant 'write:map:orders/*'", 'for one service'],
     ['troupe token --grant read:cluster', 'for Prometheus'],
-    ['troupe token --namespace shop', 'everything of one application, and nothing else'],
+    ['troupe token --namespace shop', 'everything of one application, for 12 hours'],
   ],
   notes: [
     `A grant is RIGHT, RIGHT:KIND or RIGHT:KIND:NAME. RIGHT is read, write, consume or admin, which includes the others.
@@ -38,7 +41,7 @@ directory. To revoke tokens before they expire, change the secret on all nodes, 
     const duration = line.milliseconds('for')
     const claims = {
       ...defined({ name: line.text('name') }),
-      grants: grants.length === 0 ? OWNER.grants : grants,
+      ...(grants.length === 0 ? ownerAt(Date.now()) : { grants }),
       ...defined({ namespace: line.text('namespace'), until: duration && Date.now() + duration }),
     }
     const token = signedToken(claims, terminal)
