@@ -97,8 +97,8 @@ export function createTroupe(parts: TroupeParts): Troupe {
   return new OpenTroupe(parts) as OpenTroupe & DeprecatedCalls
 }
 
-/** Returns the driver and the codec of an open Troupe, for tools that read what no handle shows. */
-export function storageOf(troupe: Troupe): Pick<EntityParts, 'driver' | 'codec'> {
+/** Returns the parts of an open Troupe, such as its driver, for tools that read what no handle shows. */
+export function storageOf(troupe: Troupe): CachedParts & EntityParts {
   return OpenTroupe.partsOf(troupe)
 }
 
@@ -123,7 +123,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     defineAliases(OpenTroupe.prototype, (troupe) => troupe.#groups)
   }
 
-  static partsOf(troupe: object): EntityParts {
+  static partsOf(troupe: object): CachedParts & EntityParts {
     return (troupe as OpenTroupe).#parts
   }
 

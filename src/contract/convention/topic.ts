@@ -5,7 +5,7 @@ import { hashText } from '../../base/binary/hash.ts'
 import type { GroupOffsets, SubscribeOptions } from '../contract.ts'
 import { NAMESPACE_MARK } from './namespace.ts'
 
-const OF_QUEUE = /^troupe\/(?:history|events)\//
+const HIDDEN = /^troupe\/(?:history\/|events\/|sse$)/
 
 /**
  * The partition of a key is part of the stored format: a change would move the keys of existing topics to other
@@ -17,12 +17,12 @@ export function partitionOf(key: string, partitions: number): number {
 
 /**
  * Whether a pattern matches: `*` stands for one part between dots, `>` at the end for one or more. A pattern matches only
- * topics of its own namespace. It matches the history and the events of a queue only if it begins with `troupe/`.
+ * topics of its own namespace. It matches a queue's history and events, and `troupe/sse`, only if it begins with `troupe/`.
  */
 export function matchesPattern(pattern: string, name: string): boolean {
   const [own, other] = [pattern, name].map((each) => each.indexOf(NAMESPACE_MARK) + 1)
   if (pattern.slice(0, own) !== name.slice(0, other)) return false
-  if (OF_QUEUE.test(name.slice(other)) && !pattern.startsWith('troupe/', own)) return false
+  if (HIDDEN.test(name.slice(other)) && !pattern.startsWith('troupe/', own)) return false
   const [wanted, parts] = [pattern.slice(own).split('.'), name.slice(other).split('.')]
   const rest = wanted.indexOf('>')
   if (rest < 0 ? wanted.length !== parts.length : parts.length <= rest) return false

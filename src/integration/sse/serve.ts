@@ -25,7 +25,7 @@ const LOOK_MS: Millis = 250
 
 /**
  * Answers a request with the records of a topic, or the changes of a map, as server-sent events. A client that connects
- * again continues after its `Last-Event-ID`, also in another process. Otherwise it first gets the event `reset`.
+ * again to the same address continues after the last id that it got, also in another process. Otherwise it first gets the event `reset`.
  *
  * Resolves when the client has left, the server closes, or the Troupe drains. Rejects only before the response has begun.
  *
@@ -59,7 +59,9 @@ export async function serveEvents(source: Followable, response: EventReply, opti
   const isOver = request.method === 'HEAD' || body.destroyed || request.socket.destroyed
   const signal = isOver ? AbortSignal.abort() : closingOf(request)
   const lastId = String(request.headers['last-event-id'] ?? '')
-  await new EventStream({ body, lastId, signal, begin }, options).run(source)
+  // The routers of Express cut their own path out of `url`.
+  const address = String(Reflect.get(request, 'originalUrl') ?? request.url)
+  await new EventStream({ body, lastId, address, signal, begin }, options).run(source)
 }
 
 /**
@@ -86,8 +88,9 @@ export async function eventsResponse(
   const body = new PassThrough()
   const lastId = request.headers.get('last-event-id') ?? ''
   const signal = request.method === 'HEAD' ? AbortSignal.abort() : request.signal
+  const address = request.url.replace(/^\w+:\/\/[^/]*/, '')
   await new Promise<void>((begin, reject) => {
-    new EventStream({ body, lastId, signal, begin }, options).run(source).catch(reject)
+    new EventStream({ body, lastId, address, signal, begin }, options).run(source).catch(reject)
   })
   const chunks = body[Symbol.asyncIterator]()
   const stream = new ReadableStream<Uint8Array>({

@@ -1,5 +1,6 @@
 /** Writes the events of one client, no faster than the client reads them. */
 
+import { PARTS } from '../../api/data/map/map-handle.ts'
 import { type Follower, followMap, followTopic, type ResetReason } from '../../api/message/follow.ts'
 import { badArgument } from '../../base/argument.ts'
 import { isTroupeError } from '../../base/error.ts'
@@ -8,6 +9,7 @@ import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { bigintText } from '../../base/value/bigint-text.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import { orAborted } from '../../call/pause.ts'
+import { type StreamParts, streamIds, withIds } from '../../platform/system/stream-ids.ts'
 import { warnerOf } from '../warn.ts'
 import { type EventOptions, type Followable, isTopic, type ServerEvent, timesOf } from './options.ts'
 
@@ -27,6 +29,8 @@ export interface Body {
 export interface Connection {
   readonly body: Body
   readonly lastId: string
+  /** The path and the query of the request. */
+  readonly address: string
   /** Ends the stream when it aborts. */
   readonly signal: AbortSignal | undefined
   /** Sends the status and the headers. */
@@ -62,7 +66,10 @@ export class EventStream implements Follower {
     // A watch waits for the end of an outage, and a proxy would answer with an error meanwhile.
     const late = setTimeout(() => this.open(), DEFAULT_TIMEOUT_MS).unref()
     try {
-      await (isTopic(source) ? followTopic(source, this, this.#options) : followMap(source, this, this.#options))
+      const parts: StreamParts | undefined = Reflect.get(source, PARTS)?.(source)
+      const stream = [Reflect.get(source, 'name'), this.#options.prefix, this.#options.range, this.#connection.address]
+      const client = withIds(this, await streamIds(parts, stream, this.signal))
+      await (isTopic(source) ? followTopic(source, client, this.#options) : followMap(source, client, this.#options))
     } catch (error) {
       if (this.signal.aborted || isTroupeError(error, 'CLOSED')) return this.#end()
       // A browser never connects again after a status other than 200. So an outage gets an empty stream.

@@ -92,6 +92,9 @@ const SLOT_MS: Millis = 1000
 const MOST = Number.MAX_SAFE_INTEGER
 const UNBOUNDED = { min: -MOST, max: MOST } as const
 
+/** Names the function that gives `troupe/sse` the parts of a handle, which may be from another copy of the package. */
+export const PARTS: unique symbol = Symbol.for('troupe.parts')
+
 /** The parts that all handles of one Troupe share. */
 export interface HandleParts extends TimePorts {
   readonly random: Random
@@ -119,6 +122,7 @@ export interface HandleParts extends TimePorts {
 
 export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   static {
+    Reflect.set(MapHandle.prototype, PARTS, (self: MapHandle<unknown, unknown>) => self.#parts)
     publicCalls(MapHandle.prototype, {
       log: (self) => self.#parts.log,
       except: ['get', 'set', 'delete', 'increment', 'remember'],

@@ -30,6 +30,7 @@ import type {
 import { CALL_OPTIONS, checkedCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
 import { checkDate } from '../../data/date.ts'
 import { checkBound } from '../../data/key.ts'
+import { PARTS } from '../../data/map/map-handle.ts'
 import { unreadable } from '../../data/schema.ts'
 import { orderlyEnd } from '../../data/stream.ts'
 import { afterwards, endOfCall, within } from '../../data/waiting.ts'
@@ -72,6 +73,7 @@ const SUBSCRIBE_OPTIONS: ReadonlySet<string> = new Set([
 
 export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
   static {
+    Reflect.set(TopicHandle.prototype, PARTS, (self: TopicHandle<unknown, unknown>) => self.#parts)
     publicCalls(TopicHandle.prototype, {
       log: (self) => self.#parts.log,
       except: ['publish'],

@@ -49,16 +49,17 @@ export const HISTORY_ROUTES: Routes = {
       'Stream the events of a queue with `history`. An event `reset` tells when the client lacks earlier events.',
     access: READ,
     query: { queue: QUEUE, from: FROM, payloads: PAYLOADS },
-    answer: async ({ troupe, ports }, call) => {
-      const queue = troupe.queue(queueNamed(call.query.queue))
+    answer: async (services, call) => {
+      const queue = services.troupe.queue(queueNamed(call.query.queue))
       // This read fails for a queue that keeps no history.
       await queue
         .history({ ...call.options, limit: 0 })
         [Symbol.asyncIterator]()
         .next()
       // The topic, unlike `queue.events`, tells a position before the first event.
-      const topic = troupe.topic(definitionOf(eventsTopicOf(queue.name)))
-      return resumed(ports, call, {
+      const topic = services.troupe.topic(definitionOf(eventsTopicOf(queue.name)))
+      return resumed(services, call, {
+        stream: [topic.name],
         follow: (client) => followTopic(topic, client, { from: call.query.from }),
         show: eventItem,
       })

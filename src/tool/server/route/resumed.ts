@@ -2,12 +2,14 @@
 
 import { endOfCall, within } from '../../../api/data/waiting.ts'
 import type { Follower } from '../../../api/message/follow.ts'
+import { storageOf } from '../../../api/runtime/open-troupe.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import type { TimePorts } from '../../../base/time.ts'
 import { Feed } from '../../../call/feed.ts'
 import { orAborted } from '../../../call/pause.ts'
+import { streamIds, withIds } from '../../../platform/system/stream-ids.ts'
 import { choice, type Field } from '../../operation/field.ts'
 import { PlacedEvent } from '../http/stream.ts'
+import type { Services } from '../service/services.ts'
 import type { Call } from './route.ts'
 
 export const FROM: Field<'latest' | 'earliest'> = choice(
@@ -17,6 +19,8 @@ export const FROM: Field<'latest' | 'earliest'> = choice(
 )
 
 interface Source<Item> {
+  /** Tells this stream from all others. */
+  readonly stream: readonly string[]
   readonly follow: (client: Follower) => Promise<void>
   /** Returns the data of an item's event. */
   readonly show: (item: Item, payloads: boolean) => object
@@ -24,9 +28,9 @@ interface Source<Item> {
 
 /** Resolves when the stream stands, so that a failure before that gets a status. */
 export async function resumed<Item>(
-  ports: TimePorts,
+  { ports, troupe }: Services,
   { query, header, options, lasting }: Call<{ readonly payloads: boolean }>,
-  { follow, show }: Source<Item>,
+  { stream, follow, show }: Source<Item>,
 ): Promise<AsyncIterable<PlacedEvent>> {
   const waiting: PlacedEvent[] = []
   let taken = (): void => {}
@@ -67,7 +71,8 @@ export async function resumed<Item>(
         return orAborted(room, lasting)
       },
     }
-    follow(client).then(
+    const followed = streamIds(storageOf(troupe), stream, lasting).then((ids) => follow(withIds(client, ids)))
+    followed.then(
       () => {
         open()
         return feed.return()

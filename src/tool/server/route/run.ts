@@ -1,8 +1,10 @@
 /** Routes that start, read and operate one run of a workflow. */
 
+import { storageOf } from '../../../api/runtime/open-troupe.ts'
 import type { WorkflowHandle } from '../../../api/workflow/call/handle.ts'
 import type { RunHandle, TroupeWorkflow } from '../../../api/workflow/definition/handle.ts'
 import { invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { streamIds } from '../../../platform/system/stream-ids.ts'
 import { readTraceparent, writeTraceparent } from '../../../telemetry/span.ts'
 import { PAYLOADS } from '../../operation/dataset.ts'
 import { choice, integer, text, type ValuesOf } from '../../operation/field.ts'
@@ -105,10 +107,11 @@ export const RUN_ROUTES: Routes = {
   }),
   'GET /api/run/stream': routeOf(STREAM_RUN, onRun('read'), {
     note: 'The header `Last-Event-ID` replaces `from`. The last event is `end`, with the `state` of the run.',
-    answer: async ({ perform, subject: { run }, query, header, options, lasting }) => {
-      const from = offsetAfter(header('last-event-id')) ?? query.from
+    answer: async ({ perform, subject: { run }, query, header, options, lasting }, { troupe }) => {
       await existingRun(query.workflow, run, options)
-      return streamEvents(run, perform({ from, signal: lasting }), lasting)
+      const ids = await streamIds(storageOf(troupe), ['run', query.workflow, run.id], lasting)
+      const from = offsetAfter(ids, header('last-event-id')) ?? query.from
+      return streamEvents(run, perform({ from, signal: lasting }), ids, lasting)
     },
   }),
   'POST /api/run/update': routeOf(UPDATE_RUN, onRun('write'), {

@@ -55,9 +55,10 @@ export const TOPIC_ROUTES: Routes = {
     summary: 'Stream the records of all partitions. An event `reset` tells when the client lacks earlier records.',
     access: { right: 'read', kind: 'topic', name: 'topic' },
     query: { topic: TOPIC, from: FROM, payloads: PAYLOADS },
-    answer: async ({ troupe, ports }, call) => {
-      const topic = await existingTopic(troupe, call.query.topic, call.options)
-      return resumed(ports, call, {
+    answer: async (services, call) => {
+      const topic = await existingTopic(services.troupe, call.query.topic, call.options)
+      return resumed(services, call, {
+        stream: [topic.name],
         follow: (client) => followTopic(topic, client, { from: call.query.from }),
         show: (record: TopicRecord<unknown>, payloads) => recordItem(record, payloads, undefined),
       })

@@ -1,4 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { required } from '../../../../src/base/assert.ts'
+import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { defineMap, defineTopic, memoryDriver, open, type Troupe, TroupeError } from '../../../../src/entry/index.ts'
 import { type EventOptions, eventsResponse, type Followable, type ServerEvent } from '../../../../src/entry/sse.ts'
 import { EventClient, reset, resuming } from './client.ts'
@@ -74,6 +76,21 @@ describe.each([
     }
   })
 
+  test('an edited id, or one without its signature, opens no earlier record or change', { tags }, async () => {
+    const troupe = await opened(options())
+    const [topic, map] = [troupe.topic(defineTopic('one', { partitions: 1 })), troupe.map(users)]
+    await Promise.all([topic.publish('before'), map.set('ann', 'before')])
+    const [records, changes] = [await begun(topic), await begun(map)]
+    await map.set('ann', 'first')
+    await changes.next()
+    await map.set('ann', 'second')
+    for (const id of [records.lastId.replace('t1.1', 't1.0'), 't1.0', 't1.0~', `${records.lastId}x`]) {
+      expect(await (await connect(topic, id)).next()).toEqual(reset('unknown'))
+    }
+    expect(await (await connect(map, changes.lastId.replace(/~.*/, ''))).next()).toEqual(reset('unknown'))
+    expect(await (await connect(map, changes.lastId)).values(1)).toMatchObject([{ value: 'second' }])
+  })
+
   test('a position before the oldest record gets one reset, and then the records that are left', { tags }, async () => {
     const topic = (await opened(options())).topic(defineTopic('short', { partitions: 1, retention: { count: 2 } }))
     const first = await begun(topic)
@@ -83,6 +100,46 @@ describe.each([
     expect(await client.next()).toEqual(reset('expired'))
     expect(await client.values(2)).toEqual([22, 23])
   })
+})
+
+test('the id of one stream opens no other source, prefix or address', async () => {
+  const troupe = await opened()
+  const { lastId } = await begun(troupe.topic(news))
+  const room = new Request('http://localhost/?room=2', resuming(lastId))
+  const changes = await begun(troupe.map(users), { prefix: 'ann/' })
+  await troupe.map(users).set('ann/name', 'Ann')
+  await changes.next()
+  for (const client of [
+    await connect(troupe.topic(defineTopic('other', { partitions: 4 })), lastId),
+    new EventClient(await eventsResponse(troupe.topic(news), room)),
+    await connect(troupe.map(users), changes.lastId, { prefix: 'bob/' }),
+  ]) {
+    expect(await client.next()).toEqual(reset('unknown'))
+  }
+})
+
+test.each(['with maps', 'without maps'])('a client resumes in another program on an engine %s', async (kind) => {
+  const { name, topics, topicAdmin, ...others } = facetDriver(memoryDriver())
+  const driver = { ...(kind === 'with maps' && others), name, topics, topicAdmin, close: async () => {} }
+  const [one, other] = [await opened({ driver }), await opened({ driver })]
+  const [{ lastId }] = await Promise.all([begun(one.topic(news)), begun(other.topic(news))])
+  await one.topic(news).publish('missed')
+  await one.close()
+  for (const troupe of [other, await opened({ driver })]) {
+    expect(await (await connect(troupe.topic(news), lastId)).values(1)).toEqual(['missed'])
+  }
+})
+
+test('a stream has no ids if the engine refuses to store their key, and the log says so', async () => {
+  const [driver, warn] = [facetDriver(memoryDriver()), vi.fn()]
+  vi.spyOn(required(driver.maps, 'maps'), 'set').mockRejectedValue(
+    new TroupeError('FORBIDDEN', 'the user may only read'),
+  )
+  const topic = (await opened({ driver, logger: { ...console, warn } })).topic(news)
+  const client = await begun(topic)
+  await topic.publish('live')
+  expect([await client.values(1), client.lastId]).toEqual([['live'], ''])
+  expect(warn.mock.calls).toEqual([[expect.anything(), expect.stringContaining('cannot resume')]])
 })
 
 test('an eventually consistent map has no positions, so each connection begins with a reset', {
@@ -149,7 +206,7 @@ test('a heartbeat carries the position after the records that were left out', as
   const client = await begun(topic, { toEvent: () => undefined })
   await topic.publishAll([1, 2])
   await vi.advanceTimersByTimeAsync(30_000)
-  expect([await client.block(), await client.block()]).toEqual([['id: t1.2'], [':']])
+  expect([await client.block(), await client.block()]).toEqual([[expect.stringMatching(/^id: t1\.2~/)], [':']])
 })
 
 test('a slow client holds the stream back, and gets a reset when the retention overtakes it', async () => {

@@ -65,6 +65,7 @@ test('a client that loses the stream of a topic before its first record misses n
   const { id } = await (await follow('records/watch?topic=events'))()
   const huge = Array.from({ length: 40 }).reduce<unknown>((part) => [part, part], 'x'.repeat(1_000))
   await world.until(events.publishAll(['a', huge, 'c'], { key: 'k' }))
+  expect(await (await follow('records/watch?topic=events', 't1.0.0'))()).toMatchObject({ data: { reason: 'unknown' } })
   const next = await follow('records/watch?topic=events&payloads=true', id)
   expect([await next(), await next(), await next()].map(({ data }) => data)).toMatchObject([
     { value: 'a' },

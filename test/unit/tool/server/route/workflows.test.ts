@@ -216,7 +216,7 @@ describe('updates, queries and streams', () => {
     await world.pass(100)
     await withdraw(5)
     const all = await world.until(followed)
-    expect(all).toEqual([
+    expect(all.map((event) => event.replace(/~.*/, ''))).toEqual([
       'id: 0\ndata: {"offset":0,"type":"value","step":"print","value":{"$bigint":"1"}}',
       'id: 1\ndata: {"offset":1,"type":"repeat","step":"print"}',
       'id: 2\ndata: {"offset":2,"type":"value","step":"print","value":{"$bigint":"2"}}',
@@ -224,8 +224,10 @@ describe('updates, queries and streams', () => {
       'event: end\ndata: {"state":"completed"}',
     ])
     expect(await world.until(events('&from=2'))).toEqual(all.slice(2))
-    expect(await world.until(events('&from=2', { 'last-event-id': '3' }))).toEqual(all.slice(4))
-    expect((await ask(`GET /api/run/stream${VOUCHER}`, { headers: { 'last-event-id': 'x' } })).status).toBe(400)
+    expect(await world.until(events('&from=2', { 'last-event-id': all[3]?.match(/^id: (.*)/)?.[1] ?? '' }))).toEqual(
+      all.slice(4),
+    )
+    expect((await ask(`GET /api/run/stream${VOUCHER}`, { headers: { 'last-event-id': '3' } })).status).toBe(400)
   })
 
   test.each<[string, string, unknown?]>([

@@ -1,0 +1,85 @@
+/** Signs the ids of server-sent events, so that a client resumes a stream only from a position that it was given. */
+
+import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
+import { defineMap } from '../../api/data/map/map.ts'
+import { type HandleParts, MapHandle } from '../../api/data/map/map-handle.ts'
+import type { Follower } from '../../api/message/follow.ts'
+import type { MessageParts } from '../../api/message/parts.ts'
+import { TopicHandle } from '../../api/message/topic/topic-handle.ts'
+import { defineTopic } from '../../api/message/topic.ts'
+import { required } from '../../base/assert.ts'
+import { ignoreConflict, ignoring, isTroupeError, messageOf } from '../../base/error.ts'
+import { orAborted } from '../../call/pause.ts'
+
+export type StreamParts = HandleParts & MessageParts
+
+export interface StreamIds {
+  /** Returns the id of a position; `''` if there is no key. */
+  idOf(position: string): string
+  /** Returns undefined unless this stream has given out the id. */
+  positionOf(id: string): string | undefined
+}
+
+const NAME = 'troupe/sse'
+const keys = new WeakMap<StreamParts, Promise<string | undefined>>()
+
+/** @param stream tells this stream from all others */
+export async function streamIds(
+  parts: StreamParts | undefined,
+  stream: unknown,
+  signal: AbortSignal,
+): Promise<StreamIds> {
+  if (parts !== undefined && !keys.has(parts))
+    keys.set(
+      parts,
+      storedKey(parts).catch((error) => failed(parts, error)),
+    )
+  const key = await orAborted(Promise.resolve(parts && keys.get(parts)), signal)
+  const scope = JSON.stringify(stream)
+  const idOf = (position: string): string =>
+    key === undefined || position === ''
+      ? ''
+      : `${position}~${createHmac('sha256', key).update(`${scope}\n${position}`).digest('base64url')}`
+  const positionOf = (id: string): string | undefined => {
+    const position = id.slice(0, Math.max(0, id.lastIndexOf('~')))
+    const [given, right] = [Buffer.from(id), Buffer.from(idOf(position))]
+    return given.length === right.length && timingSafeEqual(given, right) ? position : undefined
+  }
+  return { idOf, positionOf }
+}
+
+/** Stands between a stream, which knows positions, and a client, which knows ids. */
+export function withIds(client: Follower, { idOf, positionOf }: StreamIds): Follower {
+  const position = positionOf(client.lastId)
+  return {
+    lastId: position ?? '',
+    signal: client.signal,
+    open: () => client.open(),
+    reset: (reason, at) => client.reset(reason === 'new' && position === undefined ? 'unknown' : reason, idOf(at)),
+    send: (item, at, shown) => client.send(item, at && idOf(at), shown),
+  }
+}
+
+/** All programs of an engine share the first key that one of them has stored: in a map, or else in a topic. */
+async function storedKey(parts: StreamParts): Promise<string | undefined> {
+  const fresh = randomBytes(32).toString('hex')
+  const map = await (async () => new MapHandle(defineMap<string>(NAME), parts))().catch(ignoring('UNSUPPORTED'))
+  if (map !== undefined) {
+    const known = await map.get('key')
+    if (known === undefined) await map.set('key', fresh, { ifRevision: 0n }).catch(ignoreConflict)
+    return (known ?? (await map.get('key')))?.value
+  }
+  const topic = new TopicHandle(defineTopic<string>(NAME, { partitions: 1, retention: Infinity }), parts)
+  const { first, end } = required((await topic.partitions())[0], 'a partition')
+  if (first === end) await topic.publish(fresh)
+  for await (const { records } of topic.subscribe({ from: 'earliest' })) return records[0]?.value
+  throw parts.ending.reason
+}
+
+/** A client waits for the end of an outage. If the engine refuses the key, it gets a stream without ids. */
+function failed(parts: StreamParts, error: unknown): undefined {
+  keys.delete(parts)
+  if (!isTroupeError(error) || error.code === 'CLOSED' || (error.retryable && error.code !== 'FULL')) throw error
+  const message = `server-sent events cannot resume, because the engine refuses their key in '${NAME}': ${messageOf(error)}`
+  parts.log?.addOnce(NAME, { level: 'warn', module: 'program', code: error.code, message })
+}
