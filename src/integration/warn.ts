@@ -1,8 +1,8 @@
 /** Reports errors that no caller awaits, for applications that pass no `onError`. */
 
-import { messageOf } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
 import { LossCheck } from '../base/value/loss-check.ts'
+import { redactFailure } from '../telemetry/log/redact.ts'
 
 /** The least time between two warnings of one entry, because an outage fails many calls. */
 const QUIET_MS: Millis = 10_000
@@ -13,7 +13,7 @@ export function warnerOf(entry: string): (error: unknown) => void {
   return (error) => {
     if (performance.now() < quietUntil) return
     quietUntil = performance.now() + QUIET_MS
-    process.emitWarning(`${entry}: ${messageOf(error)}`, { detail: 'Pass `onError` to handle such errors.' })
+    process.emitWarning(`${entry}: ${redactFailure(error)}`, { detail: 'Pass `onError` to handle such errors.' })
   }
 }
 

@@ -101,7 +101,7 @@ test('`troupe doctor` names each of the problems that the test causes, with a re
     /^SLOW_DISK: the disk of n2 took/,
     /^CLOCK_SKEW: the clock of n3 is \d+\.\d s ahead/,
     /^EVENT_LOOP_BLOCKED: On \(client\), shop \S+ blocks the event loop in compute \(file:.*busy\.mjs:5/,
-    /^HOT_KEY: the key 'hot' of the map 'users' gets \d+ % of all calls/,
+    /^HOT_KEY: one key of the map 'users' gets \d+ % of all calls/,
     /^QUEUE_FULL: the queue 'full' is full/,
     /^LIMIT_REACHED: On .+, a limit was reached for 'full': a call failed with FULL/,
     /^LIMIT_REACHED: On .+, a limit was reached for 'ticks': the queue is full/,
@@ -118,6 +118,7 @@ test('`troupe doctor` names each of the problems that the test causes, with a re
       return { code, missing: causes.filter((cause) => !found.some((text) => cause.test(text))) }
     })
     .toEqual({ code: 1, missing: [] })
+  expect((await troupe(['doctor', '--json', '--connect', connect])).stdout).not.toMatch(/\bhot\b/)
   stop.abort()
   await writes
   await other.close()

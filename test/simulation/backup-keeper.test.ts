@@ -152,7 +152,10 @@ test('the last backup that has a damaged value stays until the key is set again'
   await lose(scene, 'things', 'key')
   await scene.pass(5 * EVERY_MS)
   expect(archive.numbers).toEqual([1, 4, 5, 6])
-  expect(keeper.state?.failure).toEqual({ code: 'DATA_DAMAGED', message: expect.stringMatching(`'key'.*${whole}`) })
+  expect(keeper.state?.failure).toEqual({
+    code: 'DATA_DAMAGED',
+    message: expect.stringMatching(`lacks data that .*${whole}`),
+  })
   await write(scene, 'again')
   await scene.pass(EVERY_MS)
   expect(archive.numbers).toEqual([5, 6, 7])

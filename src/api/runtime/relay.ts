@@ -2,7 +2,7 @@
 
 import { required } from '../../base/assert.ts'
 import { type Pauses, pauseLength, withJitter } from '../../base/backoff.ts'
-import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
 import { isOutage, retryDelay } from '../../call/retry.ts'
@@ -161,7 +161,7 @@ export class Relay {
   #note(id: string, what: string, cause: unknown, againMs: Millis): void {
     const { clock, log } = this.#ports
     const code = isTroupeError(cause) ? cause.code : 'INTERNAL'
-    const message = `the outbox '${this.#queue.name}' ${what}. It keeps its messages, and tries again: ${messageOf(cause)}`
+    const message = `the outbox '${this.#queue.name}' ${what}. It keeps its messages, and tries again: ${log?.explain(cause) ?? code}`
     const problem = { error: new TroupeError(code, message, { cause }), until: clock.now() + againMs + LINGER_MS }
     this.#problems.delete(id)
     const [oldest = id] = this.#problems.set(id, problem).keys()

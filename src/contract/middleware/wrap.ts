@@ -3,6 +3,7 @@
 import { required } from '../../base/assert.ts'
 import { lazy } from '../../base/lazy.ts'
 import { mapStream } from '../../call/map-stream.ts'
+import { lockTitle } from '../../telemetry/log/redact.ts'
 import type { Measured } from '../../telemetry/metric/call-meters.ts'
 import type { Delivery, Effect } from '../contract.ts'
 import { type Arguments, FACET_NAMES, type Label, type Operation, operationsOf } from '../operations.ts'
@@ -108,4 +109,9 @@ export function withEffects(
     }
   }
   return mapStream(() => deliveries, changing)
+}
+
+/** Returns the subject of a call as metrics and spans show it. */
+export function shownSubject({ facet }: Operation, args: readonly unknown[]): string {
+  return facet === 'locks' ? lockTitle(subjectOf(args)) : subjectOf(args)
 }

@@ -5,10 +5,10 @@ import { defineMap, type MapDefinition, type MapOptions, type TroupeMap } from '
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { badArgument, defined, refuseUnknownOptions } from '../../base/argument.ts'
 import { checkedDurationOrInfinity, type Duration } from '../../base/duration.ts'
-import { messageOf } from '../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
+import { redactFailure } from '../../telemetry/log/redact.ts'
 
 /** The most calls that a store makes at once for a list of keys. */
 const BATCH = 256
@@ -104,5 +104,5 @@ export async function deleteAll<Value>({ map, call }: StoreMap<Value>, prefix: s
 
 /** Reports a failure that a framework gives the store no way to pass on. */
 export function warn(consequence: string, error: unknown): void {
-  process.emitWarning(`${consequence}: ${messageOf(error)}`, { type: 'TroupeWarning' })
+  process.emitWarning(`${consequence}: ${redactFailure(error)}`, { type: 'TroupeWarning' })
 }

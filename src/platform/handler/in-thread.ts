@@ -11,8 +11,9 @@ import { lostResult } from '../../api/message/lost-result.ts'
 import type { QueueMessage } from '../../api/message/queue.ts'
 import type { HandlerContext } from '../../api/message/worker/handler.ts'
 import { badArgument, invalidArgument } from '../../base/argument.ts'
-import { messageOf, TroupeError } from '../../base/error.ts'
+import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { redactError } from '../../telemetry/log/redact.ts'
 import { startApplicationThread, threadFile } from '../thread/thread-file.ts'
 import {
   type ContextCall,
@@ -140,7 +141,7 @@ class HandlerThreads {
     })
     thread.on('error', (error) => {
       if (this.#forget(thread))
-        process.emitWarning(`the thread of ${this.#module} has failed between two messages: ${messageOf(error)}`)
+        process.emitWarning(`the thread of ${this.#module} has failed between two messages: ${redactError(error)}`)
     })
     return thread.once('exit', () => this.#forget(thread))
   }

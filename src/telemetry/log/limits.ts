@@ -4,6 +4,7 @@ import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { type Family, type Meters, OTHER } from '../metric/meters.ts'
 import type { LogEvent, LogReport } from './event.ts'
+import { redactFailure } from './redact.ts'
 
 /** The limits that can fail no call, each with its effect and a remedy. */
 const ACUTE = {
@@ -48,8 +49,6 @@ const PAUSE_MS = { acute: 60_000, lasting: 3_600_000 }
 const MOST_NAMED = 20
 /** The most events that the health shows. */
 const MOST_SHOWN = 100
-/** The texts in quotes, among which may be keys. The value of an option is none. */
-const QUOTED = /(?<!\w|`\w+: )'.*'(?!\w)/s
 
 export interface LimitPorts {
   readonly wallTime: () => WallMillis
@@ -82,7 +81,7 @@ export class LimitNotes {
   refused(error: unknown, name = ''): void {
     if (!isRefusal(error)) return
     this.#known.add(error.details)
-    this.#note(error.code, name, 1, () => `a call failed with ${error.code}: ${error.message.replace(QUOTED, "'…'")}`)
+    this.#note(error.code, name, 1, () => `a call failed with ${error.code}: ${redactFailure(error)}`)
   }
 
   /** Like `refused`, unless a lower layer has noted this error. */

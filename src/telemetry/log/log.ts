@@ -1,10 +1,11 @@
 /** The log of a thread: takes reports, drops reports below the level of their module, and passes on the others. */
 
+import { messageOf } from '../../base/error.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { LogEvent, LogLevel, LogReport } from './event.ts'
 import { LogLevels } from './levels.ts'
 import { LimitNotes } from './limits.ts'
-import { redactError, redactText } from './redact.ts'
+import { redactError, redactFailure, redactText } from './redact.ts'
 
 export interface LogPorts {
   readonly wallTime: () => WallMillis
@@ -90,5 +91,10 @@ export class Log {
   /** Describes an error of the application for the message of an event. */
   describe(error: unknown, describe: (error: unknown) => string = String): string {
     return this.showsErrors ? describe(error) : redactError(error)
+  }
+
+  /** Likewise for the error of a call that Troupe itself has made. */
+  explain(error: unknown): string {
+    return this.showsErrors ? messageOf(error) : redactFailure(error)
   }
 }

@@ -3,6 +3,8 @@
  * causes and stacks often quote payloads.
  */
 
+import { isTroupeError } from '../../base/error.ts'
+
 /** The longest text of an event. The rest of a longer text is cut off. */
 const LONGEST_TEXT = 2_000
 const SAFE_NAME = /^[A-Za-z_$][\w$]{0,63}$/
@@ -11,6 +13,18 @@ const SAFE_CODE = /^[A-Z][A-Z0-9_]{1,63}$/
 const FRAME = /^ +at (?:.* \()?(?:async )?((?:file:\/\/|\/|[A-Za-z]:[\\/])[^()?]*?)(?:\?[^():]*)?(:\d+:\d+)\)?$/
 /** Matches lines of a stack that say nothing about the application: those of packages and of Node. */
 const FOREIGN = /[\\/]node_modules[\\/]|^node:/
+/** The texts in quotes, among which may be keys. The value of an option is none. */
+const QUOTED = /(?<!\w|`\w+: )['"].*['"](?!\w)/s
+/** The errors of Troupe whose messages may repeat the application's texts without quotes. */
+const REPEATING = [
+  'VALIDATION',
+  'UNSERIALIZABLE',
+  'HANDLER_FAILED',
+  'DEAD_LETTER',
+  'ACTOR_ENDED',
+  'CANCELLED',
+  'DATA_DAMAGED',
+] as const
 
 const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/(\w:\/\/)[^\s/]+@/g, '$1…@'],
@@ -37,11 +51,22 @@ export function redactError(error: unknown): string {
     const { name, stack } = error
     const code = 'code' in error && typeof error.code === 'string' && SAFE_CODE.test(error.code) ? ` ${error.code}` : ''
     const place = placeIn(String(stack), String(error.message))
-    return `${SAFE_NAME.test(name) ? name : 'Error'}${code}${place === undefined ? '' : ` at ${place}`}`
+    return `${safeName(name)}${code}${place === undefined ? '' : ` at ${place}`}`
   } catch {
     // A getter of the error has thrown an error itself.
     return 'an unreadable error'
   }
+}
+
+/** Returns the name of an error, unless the application has put a text there. */
+export function safeName(name: string): string {
+  return SAFE_NAME.test(name) ? name : 'Error'
+}
+
+/** Describes why a call of Troupe has failed: in Troupe's own words, but without the keys and causes that they quote. */
+export function redactFailure(error: unknown): string {
+  const isOwn = isTroupeError(error) && !REPEATING.some((code) => code === error.code)
+  return isOwn ? error.message.replace(QUOTED, "'…'") : redactError(error)
 }
 
 /**
@@ -58,4 +83,9 @@ function placeIn(stack: string, message: string): string | undefined {
       : [`${file.replace(/^file:\/\/(\/(?=\w:))?/, '')}${position}`]
   })
   return frames.find((frame) => !FOREIGN.test(frame)) ?? frames[0]
+}
+
+/** Returns the name of a lock without the key that its option `with` has added. */
+export function lockTitle(name: string): string {
+  return name.replace(/(@[^#]*)#.*/s, '$1')
 }

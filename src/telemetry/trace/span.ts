@@ -1,5 +1,6 @@
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { safeName } from '../log/redact.ts'
 import type { SpanRecord, StageTimes, TraceContext, TracedCall } from '../span.ts'
 import type { SpanAttributes } from './attribute.ts'
 import type { SdkSpan, SpanStart, TraceScope } from './scope.ts'
@@ -70,5 +71,5 @@ export class Span implements TracedCall {
 
 function errorType(error: unknown): string {
   if (isTroupeError(error)) return error.code
-  return error instanceof Error ? error.name : typeof error
+  return error instanceof Error ? safeName(error.name) : typeof error
 }

@@ -1,7 +1,7 @@
 /** The services of the HTTP API for a server of the application. They run in its thread, and share its driver. */
 
 import { waitAtMost } from '../../api/data/waiting.ts'
-import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import type { Mountable } from '../../platform/telemetry/mountable.ts'
@@ -52,8 +52,11 @@ export class MountedApi {
   }
 
   readonly failed = (what: string, error: unknown): void => {
-    const [code, text] = isTroupeError(error) ? [error.code] : ['INTERNAL', (error as Error | undefined)?.stack]
-    this.#warn(`${what}: ${text ?? messageOf(error)}`, code)
+    const text = this.#program.parts.log?.describe(
+      error,
+      (thrown) => (thrown as Error | undefined)?.stack ?? String(thrown),
+    )
+    this.#warn(`${what}: ${text}`, isTroupeError(error) ? error.code : 'INTERNAL')
   }
 
   readonly #health = (): HealthAnswer =>

@@ -6,6 +6,7 @@ import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../../base/time.
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import type { Peer } from '../../../contract/contract.ts'
+import { redactFailure } from '../../../telemetry/log/redact.ts'
 import { decodeTrace, encodeTrace } from '../../../telemetry/trace/headers.ts'
 import { ActorCall } from '../process/call.ts'
 import { ENVELOPE_BYTES, Envelope, type EnvelopeTrace } from '../process/envelope.ts'
@@ -108,7 +109,7 @@ export class Connection implements Carrier {
       content = this.#ports.codec.encode(envelope.content)
     } catch (error) {
       if (call !== undefined) call.fail(unsentError(error, `the call of \`${call.name}\` to`, to, 'failed'))
-      else this.world.discard(envelope, to, error instanceof Error ? error.message : 'it cannot be sent')
+      else this.world.discard(envelope, to, `it cannot be sent: ${redactFailure(error)}`)
       return
     }
     const writer = this.wire.begin(call === undefined ? SIGNAL.message : SIGNAL.call)

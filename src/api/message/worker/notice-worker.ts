@@ -2,7 +2,7 @@
 
 import { checkFunction, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
 import { checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { messageOf, TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
 import { onAbort } from '../../../call/aborts.ts'
@@ -152,7 +152,7 @@ export class NoticeWorker<Value> implements Worker {
       } catch (error) {
         if (!(isWarned || isTransient(error) || signal.aborted)) {
           isWarned = true
-          this.#warn('are not reported yet', error)
+          this.#warn('are not reported yet', messageOf(error))
         }
       }
       await pauseUnlessAborted(this.#parts, retryDelay(this.#parts, round, PAUSES), signal)
@@ -174,17 +174,20 @@ export class NoticeWorker<Value> implements Worker {
     try {
       await (around === undefined ? handle() : surround(around, work, handle))
     } catch (thrown) {
-      if (!context.signal.aborted) this.#warn(`wait for their hook, which has failed for ${facts.id}`, thrown)
+      if (!context.signal.aborted)
+        this.#warn(
+          `wait for their hook, which has failed for ${facts.id}`,
+          this.#parts.log?.describe(thrown, (error) => failureRecord(error).message),
+        )
       throw thrown
     }
   }
 
-  #warn(what: string, error: unknown): void {
+  #warn(what: string, why: string | undefined): void {
     const { log, clock } = this.#parts
     if (clock.now() < this.#quietUntil) return
     this.#quietUntil = clock.now() + QUIET_MS
     const { name } = this.#listening.definition
-    const why = isTroupeError(error) ? error.message : log?.describe(error, (thrown) => failureRecord(thrown).message)
     const message = `the dead letters of queue '${name}' ${what}: ${why}`
     log?.add({ level: 'warn', module: `queue:${name}`, code: 'DEAD_LETTER', message })
   }

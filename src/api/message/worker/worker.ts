@@ -4,7 +4,7 @@ import { badArgument, checkChoice, checkFunction, checkInteger, refuseUnknownOpt
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { LinkedList } from '../../../base/collection/linked-list.ts'
 import { checkedDuration, checkedDurationOrInfinity, type Duration, millisOf } from '../../../base/duration.ts'
-import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { isSameError } from '../../../call/caller-stack.ts'
@@ -297,7 +297,7 @@ export class QueueWorker<Value, Input> implements Worker {
   #warnOfEnd(error: unknown): void {
     const { name, message, code = name } = failureRecord(error)
     const queue = this.#definition.name
-    const text = `the worker of queue '${queue}' has ended, and takes no more messages: ${message}`
+    const text = `the worker of queue '${queue}' has ended, and takes no more messages: ${isTroupeError(error) ? message : this.#parts.log?.describe(error)}`
     this.#parts.log?.add({ level: 'error', module: `queue:${queue}`, code, message: text })
     this.#parts.problems.note(queue, `${code}: ${text}`)
   }
@@ -516,7 +516,7 @@ export class QueueWorker<Value, Input> implements Worker {
       run.isCommitted = !isRolledBack && !this.#ending.signal.aborted
       if (isRolledBack) return this.#fail(run, thrown === undefined ? rolledBack(id) : thrown.error)
       if (thrown === undefined || this.#ending.signal.aborted) return undefined
-      const message = `message ${id} has committed or lost its lease, so the error of its handler is ignored: ${messageOf(thrown.error)}`
+      const message = `message ${id} has committed or lost its lease, so the error of its handler is ignored: ${this.#parts.log?.describe(thrown.error)}`
       return this.#parts.log?.add({ level: 'warn', module: `queue:${this.#definition.name}`, code: 'FENCED', message })
     })
   }

@@ -2,7 +2,6 @@
 
 import { withJitter } from '../../../base/backoff.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
-import { messageOf } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { FIRING_HEADER } from '../../../contract/model/rules.ts'
@@ -144,7 +143,7 @@ export class MailWorker {
       const end = head && hasEnded(head) ? endOf(head) : this.#failureOf(notFound(store.nameOf(id)))
       report(command.parent, end, context)
     } else if (command.type === 'outcome' && !command.isDone && parseCall(command.parent.call).kind === 'send') {
-      const why = messageOf(store.values.decodeError(command.value))
+      const why = this.#parts.log?.explain(store.values.decodeError(command.value))
       const message = `${store.nameOf(id)} has not awaited ${callTitle(command.parent.call)}, which was refused: ${why}`
       this.#parts.log?.add({ level: 'warn', module: `workflow:${store.workflow}`, code: 'SIGNAL_UNREAD', message })
     }
@@ -154,7 +153,7 @@ export class MailWorker {
   async #refused(id: string, command: Command, error: unknown, context: HandlerContext): Promise<void> {
     if (command.type !== 'start' && command.type !== 'signal') return this.#notApplied(id, command, context)
     if (command.signal !== undefined && command.parent === undefined) {
-      const message = `the signal '${command.signal.name}' of a committed transaction was refused: ${messageOf(error)}`
+      const message = `the signal '${command.signal.name}' of a committed transaction was refused: ${this.#parts.log?.explain(error)}`
       this.#parts.log?.add({
         level: 'warn',
         module: `workflow:${this.#definition.name}`,

@@ -1,7 +1,7 @@
 /** The runs of a workflow in one shard, while this program owns it. */
 
 import { withJitter } from '../../../base/backoff.ts'
-import { messageOf, TroupeError } from '../../../base/error.ts'
+import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
@@ -150,7 +150,11 @@ export class ShardRuns implements Residents, Home {
     const { id } = log
     const resident = this.#residents.get(id)
     if (resident?.log !== log || !this.writer.isHeld()) return
-    this.observer.warn(id, 'RUN_INTERRUPTED', `a commit has failed, and the run tries again: ${messageOf(error)}`)
+    this.observer.warn(
+      id,
+      'RUN_INTERRUPTED',
+      `a commit has failed, and the run tries again: ${this.parts.log?.explain(error)}`,
+    )
     this.#drop(resident, error)
     const delay = withJitter(LONG_PAUSES.longestMs, this.parts.random)
     // Wait for the commands that the log still commits.

@@ -3,7 +3,7 @@
 import { invalidArgument } from '../../../base/argument.ts'
 import { withJitter } from '../../../base/backoff.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
-import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Clock, Millis, Timer } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
@@ -215,15 +215,17 @@ export class StepAttempt {
   async #failed(error: unknown, base: Begun): Promise<boolean> {
     const title = callTitle(this.call.key)
     const own = OwnCommit.of(this.#ports, this.call.key)
+    const { log } = this.#ports.parts
     await this.#output?.flush()
     if (this.#way === 'own' && own !== undefined && (await own.look())) {
-      if (!this.#hasReturned) this.#ports.warn(`${title} has committed, so its error is ignored: ${messageOf(error)}`)
+      if (!this.#hasReturned)
+        this.#ports.warn(`${title} has committed, so its error is ignored: ${log?.describe(error)}`)
       return own.record(this.#done(base)).then(() => true)
     }
     this.failure = { error }
     if (this.#ports.isLeaving() && !this.#isFinal) return false
     if (this.#abortion === undefined && hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
-      this.#ports.warn(`${title} begins again: ${messageOf(error)}`)
+      this.#ports.warn(`${title} begins again: ${log?.describe(error)}`)
       return false
     }
     const record = await this.#failureOf(error, base)
@@ -247,7 +249,7 @@ export class StepAttempt {
         return await this.#ports.record(record, effects)
       } catch (error) {
         if (!isTroupeError(error, 'FULL') || this.#abortion !== undefined || this.#ports.isLeaving()) throw error
-        this.#ports.warn(`${title} waits with its commit: ${error.message}`)
+        this.#ports.warn(`${title} waits with its commit: ${this.#ports.parts.log?.explain(error)}`)
       }
       await pause(this.#ports.parts, withJitter(FULL_PAUSE_MS, this.#ports.parts.random))
     }

@@ -3,7 +3,7 @@
 import { defined } from '../../../base/argument.ts'
 import { withJitter } from '../../../base/backoff.ts'
 import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
-import { messageOf, TroupeError } from '../../../base/error.ts'
+import { TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer, WallMillis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
@@ -359,14 +359,15 @@ export class Execution {
       observer.warn(this.#log.id, 'RUN_INTERRUPTED', `\`slowDown\` holds only the step that has thrown it: ${why}`)
     if (!hasLimits(definition.options.steps)) return warn('to hold others, give the workflow a limit in `steps`')
     const gate = stepsGate(scope === 'key' ? keyOf(definition, () => this.replay.input) : undefined)
-    await hold(parts, definition.name, gate, holdMs).catch((error: unknown) => warn(messageOf(error)))
+    await hold(parts, definition.name, gate, holdMs).catch((error: unknown) => warn(`${parts.log?.explain(error)}`))
   }
 
   async #undoLate(call: Call, work: Work, result: Promise<Uint8Array | undefined>): Promise<void> {
     const [value, { id }] = [await result, this.#log]
     if (value === undefined || this.#log.head?.state === 'killed') return
     const undo = this.replay.undoing.workOf({ call, work, value }, call.scope.cancellation?.error ?? NO_BYTES)
-    const why = await enter(this.#host, id, () => undoLate(this.#ports, call, undo)).catch(messageOf)
+    const failed = (error: unknown): string => `${this.#host.parts.log?.describe(error)}`
+    const why = await enter(this.#host, id, () => undoLate(this.#ports, call, undo)).catch(failed)
     const message = `${callTitle(call.key)} has finished after its cancellation, and is not undone (${why}): undo it yourself`
     if (why !== undefined) this.#host.observer.warn(id, 'UNDO_FAILED', message)
   }

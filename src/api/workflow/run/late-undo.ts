@@ -1,13 +1,12 @@
 /** Undoes a step that has finished after a cancellation had abandoned it. Its run may have ended, so it stores nothing there. */
 
-import { messageOf } from '../../../base/error.ts'
 import { pause } from '../../../call/pause.ts'
 import { retryDelay } from '../../../call/retry.ts'
 import { callKey, callTitle, type NewRecord, type OutcomeType } from '../history/record.ts'
 import type { Call, Work } from '../replay/call.ts'
 import { type AttemptPorts, StepAttempt } from './attempt.ts'
 
-/** Resolves with the reason if all attempts of the `undo` have failed. */
+/** Rejects if all attempts of the `undo` have failed. Resolves with the reason if it has not ended. */
 export async function undoLate(ports: AttemptPorts, step: Call, work: Work): Promise<string | undefined> {
   const { parts, log, values } = ports
   const key = callKey('undo', step.count, `${step.name} (late)`)
@@ -26,7 +25,7 @@ export async function undoLate(ports: AttemptPorts, step: Call, work: Work): Pro
     }
     await new StepAttempt(alone, { ...call, attempts, spared }, work).run()
     if (outcome?.type === 'done') return undefined
-    if (outcome?.type === 'failed') return messageOf(values.decodeError(outcome.error))
+    if (outcome?.type === 'failed') throw values.decodeError(outcome.error)
     if (outcome !== undefined) [attempts, spared] = [outcome.attempt, values.sparedOf(outcome.error)]
     await pause(parts, outcome ? outcome.nextAt - parts.engineClock.wallTime() : retryDelay(parts, rounds))
   }

@@ -53,21 +53,25 @@ export class RunObserver {
 
   /** Called when this program has seen a run change its state. */
   changed(id: string, head: Head): void {
-    const { clock, handlers, activity } = this.#parts
+    const { clock, handlers, activity, log } = this.#parts
     const { workflow } = this.#store
     const { state, startedAt, changedAt } = head
     if (state === 'queued' || state === 'running' || state === 'waiting') return
     handlers?.reached(workflow, state)
     const error = decodeFailure(head.error)
-    if (!hasEnded(head))
-      this.warn(id, state === 'paused' ? 'RUN_PAUSED' : 'RUN_STUCK', `it is ${state}: ${error?.message}`)
-    else {
+    if (!hasEnded(head)) {
+      // A divergence is in Troupe's own words, up to the error that the code throws.
+      const own =
+        error?.code === 'DIVERGED' && !log?.showsErrors && error.message.replace(/(?<= throws) ".*/s, ' an error')
+      const why = (state === 'paused' && own) || log?.describe(Object.assign(new Error(), { stack: '' }, error))
+      this.warn(id, state === 'paused' ? 'RUN_PAUSED' : 'RUN_STUCK', `it is ${state}: ${why}`)
+    } else {
       if (activity !== undefined) activity.counts.runs++
       const unread = head.unread.map(([name, count]) => `${count} of '${name}'`).join(', ')
       if (unread !== '') this.warn(id, 'SIGNAL_UNREAD', `it is ${state}, and its history has unread signals: ${unread}`)
       const attributes = { 'troupe.run.id': id, 'troupe.run.state': state }
-      const failure = error && Object.assign(new Error(error.message), { name: error.code ?? error.name })
-      this.#begin(head, `run ${workflow}`, attributes, clock.now() - (changedAt - startedAt))?.end(failure)
+      const type = error && Object.assign(new Error(), { name: error.code ?? error.name })
+      this.#begin(head, `run ${workflow}`, attributes, clock.now() - (changedAt - startedAt))?.end(type)
     }
   }
 

@@ -154,9 +154,8 @@ export class BackupAttempt {
 
   #loss(whole: StoredBackup | undefined): Failure | undefined {
     if (this.#lost.length === 0) return undefined
-    const lost = `${this.#lost[0]}${this.#lost.length > 1 ? ' and more' : ''}`
     const kept = whole === undefined ? '' : `. Until then, ${whole.name} from before the damage stays`
-    const message = `the backup lacks ${lost}, which a disk has damaged: set or delete what \`troupe repair\` lists${kept}`
+    const message = `the backup lacks data that a disk has damaged: set or delete what \`troupe repair\` lists${kept}`
     return { code: 'DATA_DAMAGED', message }
   }
 

@@ -22,6 +22,7 @@ import type {
   LockStatus,
 } from '../../../contract/contract.ts'
 import { otherPermits } from '../../../contract/errors.ts'
+import { lockTitle } from '../../../telemetry/log/redact.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { ANSWER_HEAD_BYTES, decodeCommandReply } from '../../format/command/command.ts'
 import {
@@ -85,7 +86,7 @@ export class NativeLeases implements LeaseFacet {
     const before = known.token
     const hold = await this.#acquireInTime(name, options, known)
     if (hold.token <= before)
-      this.#router.invariants?.violated('one-owner', `lock '${name}' gave out a token that is not new`)
+      this.#router.invariants?.violated('one-owner', `lock '${lockTitle(name)}' gave out a token that is not new`)
     if (hold.token > known.token) known.token = hold.token
     known.watchesFirst = false
     return hold

@@ -10,6 +10,7 @@ import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.
 import type { MovePlan } from '../../../contract/model/moves.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
+import { lockTitle } from '../../../telemetry/log/redact.ts'
 import { describeExpiry } from '../../../telemetry/node/certificate.ts'
 import type { BusyKey } from '../../../telemetry/node/facts.ts'
 import { isWorkflowData } from '../workflow/data.ts'
@@ -312,12 +313,10 @@ function hotKeys({ nodes }: Observation): readonly Found[] {
     .filter(
       ({ name, calls, allCalls }) => allCalls >= LEAST_CALLS && calls > allCalls * HOT_PART && !isWorkflowData(name),
     )
-    .map(({ kind, name, key, calls, allCalls: all }) => {
-      const remedy = 'One node handles all calls of a key, one after the other. Spread them over several keys.'
-      return warning(
-        'HOT_KEY',
-        `the key '${key}' of the ${kind} '${name}' gets ${percent(calls / all)} of all calls. ${remedy}`,
-      )
+    .map(({ kind, name, calls, allCalls: all }) => {
+      const remedy =
+        'One node handles all calls of a key, one after the other. `troupe top` shows the key: spread its calls over several.'
+      return warning('HOT_KEY', `one key of the ${kind} '${name}' gets ${percent(calls / all)} of all calls. ${remedy}`)
     })
 }
 
@@ -348,9 +347,10 @@ function locks({ locks: looks }: Observation): readonly Found[] {
     const token = holders.find((holder) => known?.holders.some((other) => other.token === holder.token))?.token
     if (token === undefined || waiting === 0 || (known?.waiting ?? 0) === 0 || SHARD_LOCK.test(name)) return []
     const calls = waiting === 1 ? '1 call waits' : `${waiting} calls wait`
-    const remedy = `'troupe locks ${name}' describes the holder: let it finish, or end its process.`
+    const shown = lockTitle(name)
+    const remedy = `'troupe locks${shown === name ? ` ${name}` : ''}' describes the holder: let it finish, or end its process.`
     return [
-      warning('LOCK_WAIT', `${calls} for the lock '${name}', which the holder with token ${token} keeps. ${remedy}`),
+      warning('LOCK_WAIT', `${calls} for the lock '${shown}', which the holder with token ${token} keeps. ${remedy}`),
     ]
   })
 }

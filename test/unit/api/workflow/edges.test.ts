@@ -66,7 +66,7 @@ describe('a step that a cancellation has abandoned', () => {
     await abandon(stage.effect('booked', 30_000), failing('closed'))
     expect(stage.warnings.at(-1)).toMatchObject({
       code: 'UNDO_FAILED',
-      message: expect.stringMatching(/'book'.*closed/),
+      message: expect.stringMatching(/'book'.*not undone \(Error at \S+\)/),
     })
   })
 })

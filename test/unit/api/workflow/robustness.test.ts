@@ -95,7 +95,9 @@ test('a run can be cancelled while its step meets an overload in each attempt', 
   await stage.tell(run.cancel())
   await stage.world.pass(1000)
   expect(await statesOf(run)).toEqual(['cancelled'])
-  expect(stage.warnings).toMatchObject([{ message: expect.stringContaining("step 'call' begins again: too many") }])
+  expect(stage.warnings).toMatchObject([
+    { message: expect.stringContaining("step 'call' begins again: TroupeError OVERLOADED") },
+  ])
 })
 
 const UNREADABLE: [string, () => unknown][] = [

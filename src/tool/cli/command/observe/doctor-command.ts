@@ -55,7 +55,8 @@ executes. It shows the age of the last automatic backup, and why backups fail. E
       findings(observation, problems, await loadLayout(terminal.width))
     const exitCode = problems.some(needsAction) ? EXIT.failed : EXIT.done
     const note = observation.runs === undefined ? UNCHECKED_RUNS : undefined
-    return { json: { problems, nodes: observation.nodes, backup: observation.status.backup }, text, note, exitCode }
+    const nodes = observation.nodes.map((node) => ({ ...node, facts: node.facts && { ...node.facts, busyKeys: [] } }))
+    return { json: { problems, nodes, backup: observation.status.backup }, text, note, exitCode }
   }),
 }
 
