@@ -38,11 +38,8 @@ export function etcd(addresses: string | readonly string[], options: EtcdOptions
     throw badArgument('prefix', "printable ASCII that ends with '/', such as 'shop/'", prefix)
   }
   const urls = urlsOf(addresses)
-  const isSecure = 'tls' in askedTls(urls, login.tls)
-  const client = new EtcdClient(
-    isSecure ? urls.map(({ href }) => new URL(href.replace(/^http:/, 'https:'))) : urls,
-    login,
-  )
+  const secure = ({ href }: URL): URL => new URL(href.replace(/^http:/, 'https:'))
+  const client = new EtcdClient(askedTls(urls, login.tls).tls ? urls.map(secure) : urls, login)
   const names = new EtcdKeys(prefix)
   const starts = new WatchStarts()
   const leases = new EtcdLeases(client, names)

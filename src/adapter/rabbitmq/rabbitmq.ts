@@ -74,11 +74,8 @@ const DELAY: Emulation = {
 export function rabbitmq(addresses: string | readonly string[], options: RabbitmqOptions = {}): RabbitmqDriver {
   refuseUnknownOptions('rabbitmq', options, OPTIONS)
   const urls = addressesOf(addresses)
-  const {
-    codec = 'troupe',
-    streams: hasStreams = !urls.some(isAmazonMq),
-    ...login
-  } = { ...options, ...askedTls(urls, options.tls) }
+  const { codec = 'troupe', streams: hasStreams = !urls.some(isAmazonMq), ...given } = options
+  const login = { ...given, ...askedTls(urls, given.tls) }
   checkChoice('codec', codec, ['troupe', 'json'])
   checkFlag('streams', hasStreams)
   // Publish over a connection of its own: RabbitMQ stops reading from connections that send while it lacks memory.

@@ -10,6 +10,7 @@ import type { Delivery, NamedQueue } from '../../contract/contract.ts'
 import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
 import { outboxOf, RELAY_TIMEOUT_MS, unpack } from '../../contract/convention/outbox.ts'
 import type { Outboxes } from '../../contract/middleware/outboxes.ts'
+import { redactFailure } from '../../telemetry/log/redact.ts'
 import { waitAtMost } from '../data/waiting.ts'
 import { encodeFailure } from '../message/failure-record.ts'
 import type { TroupeParts } from './parts.ts'
@@ -161,7 +162,7 @@ export class Relay {
   #note(id: string, what: string, cause: unknown, againMs: Millis): void {
     const { clock, log } = this.#ports
     const code = isTroupeError(cause) ? cause.code : 'INTERNAL'
-    const message = `the outbox '${this.#queue.name}' ${what}. It keeps its messages, and tries again: ${log?.explain(cause) ?? code}`
+    const message = `the outbox '${this.#queue.name}' ${what}. It keeps its messages, and tries again: ${log?.explain(cause) ?? redactFailure(cause)}`
     const problem = { error: new TroupeError(code, message, { cause }), until: clock.now() + againMs + LINGER_MS }
     this.#problems.delete(id)
     const [oldest = id] = this.#problems.set(id, problem).keys()

@@ -6,7 +6,7 @@ import type { CallMeters, Measured } from '../../telemetry/metric/call-meters.ts
 import type { CallOptions } from '../contract.ts'
 import type { Label } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'
-import { invoke, isCounted, labelOf, observed, shownSubject, splitLabel, wrapDriver } from './wrap.ts'
+import { invoke, isCounted, labelOf, observed, splitLabel, titleOf, wrapDriver } from './wrap.ts'
 
 export function measuredDriver(
   driver: CompleteDriver,
@@ -30,7 +30,7 @@ export function measuredDriver(
     const measure = (args: unknown[]): Promise<unknown> => {
       const call = (): Promise<unknown> => invoke(operation, facet, args) as Promise<unknown>
       const rethrow = rethrowing((args[optionsAt] as CallOptions | undefined)?.signal)
-      last.promise = meters.measure(measuredAs(labelOf(operation, args)), shownSubject(operation, args), call, {
+      last.promise = meters.measure(measuredAs(labelOf(operation, args)), titleOf(operation, args), call, {
         rethrow,
         ended: writes?.begin(),
       })

@@ -9,7 +9,7 @@ import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import type { OutgoingFlow, OutgoingMessage, QueuedMessage, Sent } from '../contract.ts'
 import type { Arguments, Operation } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'
-import { labelOf, type Method, methodOf, observed, shownSubject, splitLabel, wrapDriver } from './wrap.ts'
+import { labelOf, type Method, methodOf, observed, splitLabel, titleOf, wrapDriver } from './wrap.ts'
 
 /** An argument that carries a trace to its handlers. */
 interface Carrier<Value> {
@@ -69,10 +69,7 @@ function traced(operation: Operation, call: Method, tracer: Tracer): Method {
   const carrierAt = operation.args.findIndex((role) => role in CARRIERS)
   const carrier: Carrier<unknown> | undefined = CARRIERS[operation.args[carrierAt] ?? 'plain']
   const begin = (args: readonly unknown[], scope: TraceScope | undefined): Span =>
-    tracer.begin(
-      startOf(splitLabel(labelOf(operation, args)), shownSubject(operation, args), carrier?.begun?.(args)),
-      scope,
-    )
+    tracer.begin(startOf(splitLabel(labelOf(operation, args)), titleOf(operation, args), carrier?.begun?.(args)), scope)
   const follow = (span: Span, args: unknown[]): Promise<unknown> => {
     args[optionsAt] = { ...(args[optionsAt] as object), trace: span }
     return observed(operation, args, (given) => span.follow(call(...given) as Promise<unknown>, carrier?.ended))

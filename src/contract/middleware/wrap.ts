@@ -112,6 +112,6 @@ export function withEffects(
 }
 
 /** Returns the subject of a call as metrics and spans show it. */
-export function shownSubject({ facet }: Operation, args: readonly unknown[]): string {
+export function titleOf({ facet }: Operation, args: readonly unknown[]): string {
   return facet === 'locks' ? lockTitle(subjectOf(args)) : subjectOf(args)
 }

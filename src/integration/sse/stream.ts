@@ -9,7 +9,7 @@ import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { bigintText } from '../../base/value/bigint-text.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import { orAborted } from '../../call/pause.ts'
-import { type StreamParts, streamIds, withIds } from '../../platform/system/stream-ids.ts'
+import { streamIds, withIds } from '../../platform/system/stream-ids.ts'
 import { warnerOf } from '../warn.ts'
 import { type EventOptions, type Followable, isTopic, type ServerEvent, timesOf } from './options.ts'
 
@@ -66,9 +66,8 @@ export class EventStream implements Follower {
     // A watch waits for the end of an outage, and a proxy would answer with an error meanwhile.
     const late = setTimeout(() => this.open(), DEFAULT_TIMEOUT_MS).unref()
     try {
-      const parts: StreamParts | undefined = Reflect.get(source, PARTS)?.(source)
       const stream = [Reflect.get(source, 'name'), this.#options.prefix, this.#options.range, this.#connection.address]
-      const client = withIds(this, await streamIds(parts, stream, this.signal))
+      const client = withIds(this, await streamIds(Reflect.get(source, PARTS)?.(source), stream, this.signal))
       await (isTopic(source) ? followTopic(source, client, this.#options) : followMap(source, client, this.#options))
     } catch (error) {
       if (this.signal.aborted || isTroupeError(error, 'CLOSED')) return this.#end()

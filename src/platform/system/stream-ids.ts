@@ -8,10 +8,10 @@ import type { MessageParts } from '../../api/message/parts.ts'
 import { TopicHandle } from '../../api/message/topic/topic-handle.ts'
 import { defineTopic } from '../../api/message/topic.ts'
 import { required } from '../../base/assert.ts'
-import { ignoreConflict, ignoring, isTroupeError, messageOf } from '../../base/error.ts'
+import { ignoreConflict, ignoring, isTroupeError } from '../../base/error.ts'
 import { orAborted } from '../../call/pause.ts'
 
-export type StreamParts = HandleParts & MessageParts
+type Parts = HandleParts & MessageParts
 
 export interface StreamIds {
   /** Returns the id of a position; `''` if there is no key. */
@@ -21,25 +21,14 @@ export interface StreamIds {
 }
 
 const NAME = 'troupe/sse'
-const keys = new WeakMap<StreamParts, Promise<string | undefined>>()
+const keys = new WeakMap<Parts, Promise<string | undefined>>()
 
 /** @param stream tells this stream from all others */
-export async function streamIds(
-  parts: StreamParts | undefined,
-  stream: unknown,
-  signal: AbortSignal,
-): Promise<StreamIds> {
-  if (parts !== undefined && !keys.has(parts))
-    keys.set(
-      parts,
-      storedKey(parts).catch((error) => failed(parts, error)),
-    )
-  const key = await orAborted(Promise.resolve(parts && keys.get(parts)), signal)
+export async function streamIds(parts: Parts | undefined, stream: unknown, signal: AbortSignal): Promise<StreamIds> {
+  const key = parts && (await orAborted(keyOf(parts), signal))
   const scope = JSON.stringify(stream)
-  const idOf = (position: string): string =>
-    key === undefined || position === ''
-      ? ''
-      : `${position}~${createHmac('sha256', key).update(`${scope}\n${position}`).digest('base64url')}`
+  const sign = (secret: string, text: string): string => createHmac('sha256', secret).update(text).digest('base64url')
+  const idOf = (position: string): string => (key && position ? `${position}~${sign(key, scope + position)}` : '')
   const positionOf = (id: string): string | undefined => {
     const position = id.slice(0, Math.max(0, id.lastIndexOf('~')))
     const [given, right] = [Buffer.from(id), Buffer.from(idOf(position))]
@@ -61,7 +50,7 @@ export function withIds(client: Follower, { idOf, positionOf }: StreamIds): Foll
 }
 
 /** All programs of an engine share the first key that one of them has stored: in a map, or else in a topic. */
-async function storedKey(parts: StreamParts): Promise<string | undefined> {
+async function storedKey(parts: Parts): Promise<string | undefined> {
   const fresh = randomBytes(32).toString('hex')
   const map = await (async () => new MapHandle(defineMap<string>(NAME), parts))().catch(ignoring('UNSUPPORTED'))
   if (map !== undefined) {
@@ -76,10 +65,15 @@ async function storedKey(parts: StreamParts): Promise<string | undefined> {
   throw parts.ending.reason
 }
 
-/** A client waits for the end of an outage. If the engine refuses the key, it gets a stream without ids. */
-function failed(parts: StreamParts, error: unknown): undefined {
-  keys.delete(parts)
-  if (!isTroupeError(error) || error.code === 'CLOSED' || (error.retryable && error.code !== 'FULL')) throw error
-  const message = `server-sent events cannot resume, because the engine refuses their key in '${NAME}': ${messageOf(error)}`
-  parts.log?.addOnce(NAME, { level: 'warn', module: 'program', code: error.code, message })
+/** Reads the key once. In an outage, the client comes back. If the engine refuses the key, its stream has no ids. */
+function keyOf(parts: Parts): Promise<string | undefined> {
+  const failed = (error: unknown): undefined => {
+    keys.delete(parts)
+    if (!isTroupeError(error) || error.code === 'CLOSED' || (error.retryable && error.code !== 'FULL')) throw error
+    const message = `server-sent events cannot resume, because the engine refuses their key in '${NAME}': ${error.message}`
+    parts.log?.addOnce(NAME, { level: 'warn', module: 'program', code: error.code, message })
+  }
+  const key = keys.get(parts) ?? storedKey(parts).catch(failed)
+  keys.set(parts, key)
+  return key
 }

@@ -16,15 +16,7 @@ const FOREIGN = /[\\/]node_modules[\\/]|^node:/
 /** The texts in quotes, among which may be keys. The value of an option is none. */
 const QUOTED = /(?<!\w|`\w+: )['"].*['"](?!\w)/s
 /** The errors of Troupe whose messages may repeat the application's texts without quotes. */
-const REPEATING = [
-  'VALIDATION',
-  'UNSERIALIZABLE',
-  'HANDLER_FAILED',
-  'DEAD_LETTER',
-  'ACTOR_ENDED',
-  'CANCELLED',
-  'DATA_DAMAGED',
-] as const
+const REPEATING = /^(?:VALIDATION|UNSERIALIZABLE|HANDLER_FAILED|DEAD_LETTER|ACTOR_ENDED|CANCELLED|DATA_DAMAGED)$/
 
 const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/(\w:\/\/)[^\s/]+@/g, '$1…@'],
@@ -65,7 +57,7 @@ export function safeName(name: string): string {
 
 /** Describes why a call of Troupe has failed: in Troupe's own words, but without the keys and causes that they quote. */
 export function redactFailure(error: unknown): string {
-  const isOwn = isTroupeError(error) && !REPEATING.some((code) => code === error.code)
+  const isOwn = isTroupeError(error) && !REPEATING.test(error.code)
   return isOwn ? error.message.replace(QUOTED, "'…'") : redactError(error)
 }
 

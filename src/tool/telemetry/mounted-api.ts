@@ -52,10 +52,7 @@ export class MountedApi {
   }
 
   readonly failed = (what: string, error: unknown): void => {
-    const text = this.#program.parts.log?.describe(
-      error,
-      (thrown) => (thrown as Error | undefined)?.stack ?? String(thrown),
-    )
+    const text = this.#program.parts.log?.describe(error, (thrown) => Object(thrown).stack ?? String(thrown))
     this.#warn(`${what}: ${text}`, isTroupeError(error) ? error.code : 'INTERNAL')
   }
 

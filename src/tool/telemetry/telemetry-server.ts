@@ -106,11 +106,8 @@ export class TelemetryServer implements ApiPorts {
     this.#server = await this.#listen()
     if (!data.hasEngine) await this.#serve(useDrivers(this.#ports, known))
     else if (data.connect.length > 0) await this.#serve(connectTo(data, this.#credentials, this.#ports, known))
-    this.#tell({
-      type: 'opened',
-      port: this.#server?.port,
-      ownerToken: makeToken(ownerAt(Date.now()), signer(data.key)),
-    })
+    const ownerToken = makeToken(ownerAt(Date.now()), signer(data.key))
+    this.#tell({ type: 'opened', port: this.#server?.port, ownerToken })
     // Messages wait until somebody listens for them, so none is lost.
     this.#parent.on('message', (message: ToTelemetry) => {
       this.#receive(message).catch((error: unknown) => this.failed('a part of the HTTP server has failed', error))

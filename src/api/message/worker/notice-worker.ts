@@ -174,11 +174,8 @@ export class NoticeWorker<Value> implements Worker {
     try {
       await (around === undefined ? handle() : surround(around, work, handle))
     } catch (thrown) {
-      if (!context.signal.aborted)
-        this.#warn(
-          `wait for their hook, which has failed for ${facts.id}`,
-          this.#parts.log?.describe(thrown, (error) => failureRecord(error).message),
-        )
+      const why = this.#parts.log?.describe(thrown, (failure) => failureRecord(failure).message)
+      if (!context.signal.aborted) this.#warn(`wait for their hook, which has failed for ${facts.id}`, why)
       throw thrown
     }
   }

@@ -150,11 +150,8 @@ export class ShardRuns implements Residents, Home {
     const { id } = log
     const resident = this.#residents.get(id)
     if (resident?.log !== log || !this.writer.isHeld()) return
-    this.observer.warn(
-      id,
-      'RUN_INTERRUPTED',
-      `a commit has failed, and the run tries again: ${this.parts.log?.explain(error)}`,
-    )
+    const why = this.parts.log?.explain(error)
+    this.observer.warn(id, 'RUN_INTERRUPTED', `a commit has failed, and the run tries again: ${why}`)
     this.#drop(resident, error)
     const delay = withJitter(LONG_PAUSES.longestMs, this.parts.random)
     // Wait for the commands that the log still commits.

@@ -61,9 +61,9 @@ export class RunObserver {
     const error = decodeFailure(head.error)
     if (!hasEnded(head)) {
       // A divergence is in Troupe's own words, up to the error that the code throws.
-      const own =
-        error?.code === 'DIVERGED' && !log?.showsErrors && error.message.replace(/(?<= throws) ".*/s, ' an error')
-      const why = (state === 'paused' && own) || log?.describe(Object.assign(new Error(), { stack: '' }, error))
+      const isOwn = state === 'paused' && error?.code === 'DIVERGED' && log?.showsErrors === false
+      const thrown = Object.assign(new Error(), { stack: '' }, error)
+      const why = isOwn ? thrown.message.replace(/ throws ".*/s, ' throws an error') : log?.describe(thrown)
       this.warn(id, state === 'paused' ? 'RUN_PAUSED' : 'RUN_STUCK', `it is ${state}: ${why}`)
     } else {
       if (activity !== undefined) activity.counts.runs++

@@ -138,11 +138,8 @@ export const MAP_ROUTES: Routes = {
       const map = handleOf(services.troupe, await meantMap(services, call, 'read'))
       if (!resume && call.header('last-event-id') === undefined)
         return changes(map.watch({ prefix, signal: call.lasting }), payloads)
-      return resumed(services, call, {
-        stream: [map.name, prefix],
-        follow: (client) => followMap(map, client, { prefix }),
-        show: changeItem,
-      })
+      const stream = [map.name, prefix]
+      return resumed(services, call, { stream, follow: (to) => followMap(map, to, { prefix }), show: changeItem })
     },
   }),
 }

@@ -14,10 +14,7 @@ export const TOKEN_COMMAND: Command = {
   flags: {
     grant: { value: 'GRANT', help: 'a right of the token; may be repeated; default admin, which is everything' },
     namespace: { value: 'NAME', help: 'the only namespace that the token reaches; default: data without a namespace' },
-    for: {
-      value: 'DURATION',
-      help: 'how long the token is valid, such as 12h or 90d; default 12h, or for ever with --grant',
-    },
+    for: { value: 'DURATION', help: 'how long the token is valid, such as 90d; default 12h, or for ever with --grant' },
     name: { value: 'NAME', help: 'the name under which the audit lists the actions of this token; default owner' },
     json: { help: 'print JSON' },
     ...HELP_FLAG,
