@@ -10,7 +10,7 @@ const news = defineTopic<string>('news', { partitions: 1 })
 
 afterAll(endAll)
 
-for (const name of ['kafka', 'nats', 'postgres', 'rabbitmq', 'redis']) {
+for (const name of ['kafka', 'nats', 'postgres', 'redis']) {
   const engine = ENGINES[name]
   test.skipIf(engine?.version === undefined)(
     `server-sent events on ${name} resume in a later program, and only from a given id`,

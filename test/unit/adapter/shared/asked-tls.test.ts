@@ -14,7 +14,7 @@ import type { Connection } from '../../../../src/contract/contract.ts'
 const HANDSHAKE = 0x16
 const INFO = `INFO ${JSON.stringify({ proto: 1, version: '2.11.0', tls_available: false })}\r\n`
 
-afterEach(() => vi.unstubAllEnvs())
+afterEach(() => void vi.unstubAllEnvs())
 
 /** Returns the first bytes that a driver sends to a server; none if it hangs up before. */
 async function firstBytes(make: (host: string) => Connection, greeting = ''): Promise<Buffer> {

@@ -1,7 +1,15 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { required } from '../../../../src/base/assert.ts'
 import { facetDriver } from '../../../../src/contract/first-contract.ts'
-import { defineMap, defineTopic, memoryDriver, open, type Troupe, TroupeError } from '../../../../src/entry/index.ts'
+import {
+  type Driver,
+  defineMap,
+  defineTopic,
+  memoryDriver,
+  open,
+  type Troupe,
+  TroupeError,
+} from '../../../../src/entry/index.ts'
 import { type EventOptions, eventsResponse, type Followable, type ServerEvent } from '../../../../src/entry/sse.ts'
 import { EventClient, reset, resuming } from './client.ts'
 
@@ -120,7 +128,7 @@ test('the id of one stream opens no other source, prefix or address', async () =
 
 test.each(['with maps', 'without maps'])('a client resumes in another program on an engine %s', async (kind) => {
   const { name, topics, topicAdmin, ...others } = facetDriver(memoryDriver())
-  const driver = { ...(kind === 'with maps' && others), name, topics, topicAdmin, close: async () => {} }
+  const driver = { ...(kind === 'with maps' && others), name, topics, topicAdmin, close: async () => {} } as Driver
   const [one, other] = [await opened({ driver }), await opened({ driver })]
   const [{ lastId }] = await Promise.all([begun(one.topic(news)), begun(other.topic(news))])
   await one.topic(news).publish('missed')
@@ -135,7 +143,7 @@ test('a stream has no ids if the engine refuses to store their key, and the log 
   vi.spyOn(required(driver.maps, 'maps'), 'set').mockRejectedValue(
     new TroupeError('FORBIDDEN', 'the user may only read'),
   )
-  const topic = (await opened({ driver, logger: { ...console, warn } })).topic(news)
+  const topic = (await opened({ driver: driver as Driver, logger: { ...console, warn } })).topic(news)
   const client = await begun(topic)
   await topic.publish('live')
   expect([await client.values(1), client.lastId]).toEqual([['live'], ''])

@@ -4,6 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { defineWorkflow } from '../../../../src/api/workflow/definition/define.ts'
+import type { WorkflowDefinition } from '../../../../src/api/workflow/definition/workflow.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { memoryDriver, open } from '../../../../src/entry/index.ts'
 import { warnerOf } from '../../../../src/integration/warn.ts'
@@ -19,7 +20,7 @@ function fail(): never {
 }
 
 describe.each([false, true])('if the log shows errors: %s', (showsErrors) => {
-  function begin(...workflows: Parameters<ReturnType<typeof openWorld>['open']>) {
+  function begin(...workflows: readonly WorkflowDefinition[]) {
     const [world, lines] = [openWorld(), new Map<string, string>()]
     const log = new Log({ wallTime: () => 0, showsErrors }, ({ code, message }) => lines.set(code, message))
     const expectLine = async (code: string, words: string): Promise<void> => {
