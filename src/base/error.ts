@@ -82,7 +82,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   COMPACTED: failed(
     false,
-    'The changes after the given revision are no longer kept. Read the present state with `scan`, and watch from there.',
+    'The changes after the given revision are no longer kept. Read the present state with `scan`, and watch from there. Or a limit of a topic has deleted records that a group had not read: pass `onSkipped`, or `reset` the group.',
   ),
   CONVERTED: failed(
     false,

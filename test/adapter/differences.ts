@@ -1,6 +1,18 @@
 /** The section of docs/reference/engines.md about the behaviour that no promise of the driver contract covers. */
 
-export const DIFFERENCES: string = `## Where PostgreSQL differs
+export const DIFFERENCES: string = `## Without a retention
+
+| engine | a record goes | a dead letter goes |
+| --- | --- | --- |
+| Troupe, PostgreSQL, Redis | after a week, once each group has committed it | when somebody removes it |
+| NATS, RabbitMQ | after a week | when somebody removes it |
+| Kafka | after a week, or as an existing topic is set | when somebody removes it, or as an existing topic is set |
+| SQS | - | after 14 days |
+
+Groups keep their offsets until they are deleted, except on Kafka, where \`offsets.retention.minutes\` decides. On
+RabbitMQ, the dead letters of version 0.5.0 and earlier still expire after 14 days.
+
+## Where PostgreSQL differs
 
 \`npm run campaign -- postgres-differ\` runs random programs of maps, locks and queues on PostgreSQL and on the memory
 driver, and compares their answers. These differences remain:

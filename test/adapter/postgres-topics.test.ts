@@ -7,6 +7,7 @@ import { defineTopic, type TopicRecord, type TroupeTopic } from '../../src/api/m
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
+import { checkRetention } from '../retention.ts'
 import { skippedOn } from './conform.ts'
 
 let server: Postgres
@@ -166,13 +167,24 @@ describe.skipIf(Postgres.programs() === undefined)('topics in PostgreSQL (these 
     expect(await skippedOn(postgres(server.address))).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
   })
 
+  test('only a retention deletes uncommitted records, groups and dead letters', async () => {
+    const { troupe } = await program({ schema: 'aging' })
+    const older = (ms: number): Promise<string> =>
+      server.run(`UPDATE aging.records SET published_at = published_at - ${ms};
+        UPDATE aging.messages SET died_at = died_at - ${ms};
+        UPDATE aging.topic_groups SET expires_at = expires_at - ${ms},
+          roster = regexp_replace(roster, '(?<="usedAt":)[0-9.]+', '1');
+        UPDATE aging.partitions SET due_at = due_at - ${ms}`)
+    await checkRetention({ troupe: () => troupe, age: older, until })
+  })
+
   test('the retention deletes records by their bytes and age, and follows a new definition', async () => {
     const { troupe } = await program()
     const topicWith = (retention: object) => troupe.topic(defineTopic<unknown>('kept', { partitions: 1, retention }))
     const sized = topicWith({ bytes: 3500 })
     await sized.publishAll(numbers(10).map(() => new Uint8Array(1000)))
     expect(await sized.partitions()).toMatchObject([{ first: 7n, end: 10n, records: 3, bytes: 3093 }])
-    await topicWith({}).publishAll(numbers(3000))
+    await topicWith({ bytes: Number.POSITIVE_INFINITY }).publishAll(numbers(3000))
     const counted = topicWith({ count: 2, age: 3_600_000 })
     await counted.publish('last')
     await until(async () => (await counted.partitions())[0]?.records === 2)

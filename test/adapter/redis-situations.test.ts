@@ -5,6 +5,7 @@ import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
+import { checkRetention } from '../retention.ts'
 import { AWAY, outlasting } from './denial.ts'
 import { ODD_PASSWORD, warning } from './hosted.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
@@ -43,6 +44,37 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
 
   /** The address of a line for a client of Redis, because `WeakLine` has an `http` address. */
   const overLine = ({ address }: WeakLine): string => address.replace('http:', 'redis:')
+
+  test('only a retention deletes uncommitted records, groups and dead letters', async () => {
+    const server = await start()
+    const troupe = await connect(server.address)
+    const older = `local call, ms = redis.call, ARGV[1]
+      for _, key in ipairs(call('KEYS', '*:p0')) do
+        local records = call('XRANGE', key, '-', '+')
+        call('DEL', key)
+        for _, each in ipairs(records) do
+          each[2][8] = each[2][8] - ms
+          call('XADD', key, each[1], unpack(each[2]))
+        end
+      end
+      for _, key in ipairs(call('KEYS', '*:groups')) do
+        for _, name in ipairs(call('HKEYS', key)) do
+          call('HSET', key, name, (string.gsub(call('HGET', key, name), '"usedAt":[%d.]+', '"usedAt":1')))
+        end
+      end
+      for _, key in ipairs(call('KEYS', '*:timers')) do
+        for _, name in ipairs(call('ZRANGE', key, 0, -1)) do call('ZINCRBY', key, -ms, name) end
+      end
+      for _, key in ipairs(call('KEYS', '*:notes')) do
+        for _, id in ipairs(call('HKEYS', key)) do
+          local note = cmsgpack.unpack(call('HGET', key, id))
+          note.diedAt = tostring(note.diedAt - ms)
+          call('HSET', key, id, cmsgpack.pack(note))
+        end
+      end`
+    const age = async (ms: number) => expect(server.control('EVAL', older, '0', `${ms}`)).toBe('')
+    await checkRetention({ troupe: () => troupe, age, until })
+  })
 
   test('a worker and a watch go on after Redis was killed and restarted, and nothing is lost', async () => {
     const server = await start('--appendfsync', 'always')

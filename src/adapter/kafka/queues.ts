@@ -18,6 +18,7 @@ import type {
   Sent,
 } from '../../contract/contract.ts'
 import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
+import { keptFor } from '../../contract/convention/retention.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
 import type { WantedTopic } from './catalog.ts'
@@ -113,7 +114,8 @@ export class KafkaQueues implements Queues {
   }
 
   #topic(kind: Kind, queue: string): WantedTopic {
-    const keepMs: Millis = kind === 'dead' ? (this.#rules.get(queue) ?? DEFAULT_QUEUE_RULES).deadKeepMs : NO_LIMIT
+    const { deadKeepMs } = this.#rules.get(queue) ?? DEFAULT_QUEUE_RULES
+    const keepMs: Millis = kind === 'dead' ? keptFor('deadKeepMs', deadKeepMs) : NO_LIMIT
     const rules = { partitions: this.#partitions, keepMs, keepBytes: NO_LIMIT, keepCount: NO_LIMIT, compact: false }
     const at = queue.lastIndexOf(NAMESPACE_MARK) + 1
     return {

@@ -6,6 +6,7 @@
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { NamedQueue } from '../../contract/contract.ts'
+import { keptRules, OMITTED } from '../../contract/convention/retention.ts'
 import { DEFAULT_QUEUE_RULES, type QueueRules } from '../../contract/model/rules.ts'
 import { warnOfChanges } from '../shared/warning.ts'
 import { NatsCatalog } from './catalog.ts'
@@ -82,12 +83,13 @@ async function prepareQueue(streams: Streams, queue: WantedQueue, deadline: Dead
   const { name, rules, keepMs = Number.POSITIVE_INFINITY } = queue
   const names = streams.names.queue(name)
   // Write only rules that a program has chosen, so that replacing them can be told from setting them first.
-  const description = JSON.stringify({ queue: name, rules: rules && keptRules(rules) })
+  const describe = (stored?: object): string =>
+    JSON.stringify({ queue: name, rules: rules && appliedRules(keptRules(rules, stored)) })
   const canDelay = hasSchedules(streams.api.client.server)
   const subjects = [names.subject, `${names.returned}.*`, ...(canDelay ? [`${names.later}.*`] : [])]
   const wanted = {
     name: names.stream,
-    description,
+    description: describe(),
     subjects,
     retention: 'workqueue',
     discard: 'old',
@@ -99,19 +101,23 @@ async function prepareQueue(streams: Streams, queue: WantedQueue, deadline: Dead
   const info = await streams.ensure(wanted, { kind: 'queue', name }, deadline)
   checkStream(info, names, name)
   const { config } = info
+  const description = describe(describedRules(config, {}))
   const needsRules = rules !== undefined && config.description !== description
   const needsSchedules = canDelay && config.allow_msg_schedules !== true
+  // Earlier versions have given dead letters without a `retention` this age.
+  const hasDefaultAge = name.endsWith('.dead') && config.max_age === nanos(OMITTED.deadKeepMs)
   const changed = {
     ...config,
     ...(needsRules && { description }),
+    ...(hasDefaultAge && { max_age: 0 }),
     ...(needsSchedules && { subjects, allow_msg_schedules: true }),
   }
-  const present = needsRules || needsSchedules ? await streams.update(changed, deadline) : info
+  const present = needsRules || needsSchedules || hasDefaultAge ? await streams.update(changed, deadline) : info
   if (needsRules) {
     const before = describedIn(config).rules && describedRules(config, {})
     warnOfChanges(`queue '${name}'`, before, describedRules(changed, {}))
   }
-  const kept = describedRules(changed, keptRules(DEFAULT_QUEUE_RULES))
+  const kept = describedRules(changed, appliedRules(DEFAULT_QUEUE_RULES))
   return { ...names, name, rules: kept, canDelay: present.config.allow_msg_schedules === true }
 }
 
@@ -123,6 +129,6 @@ function checkStream({ config }: StreamInfo, { stream, subject }: QueueNames, na
   )
 }
 
-function keptRules({ leaseMs, maxAttempts, deadKeepMs, attemptMs }: QueueRules): KeptRules {
+function appliedRules({ leaseMs, maxAttempts, deadKeepMs, attemptMs }: QueueRules): KeptRules {
   return { leaseMs, maxAttempts, deadKeepMs, ...(attemptMs !== undefined && { attemptMs }) }
 }

@@ -14,6 +14,7 @@ import type {
   Receipt,
   Sent,
 } from '../../contract/contract.ts'
+import { keptFor } from '../../contract/convention/retention.ts'
 import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
 import type { JetStream, Stored } from './api.ts'
 import type { Deadline } from './client.ts'
@@ -147,7 +148,7 @@ export class NatsQueues implements Queues {
   readonly #bury: Bury = (message, reason, error, options) =>
     this.#api.client.run(options, async (deadline) => {
       const { name, rules } = message.target
-      const queue = { name: `${name}.dead`, keepMs: rules.deadKeepMs }
+      const queue = { name: `${name}.dead`, keepMs: keptFor('deadKeepMs', rules.deadKeepMs) }
       const target = await this.#catalog.find(queue, deadline)
       const headers = this.#api.client.headers()
       writeHeaders(headers, message.key, {

@@ -2,6 +2,7 @@
 
 import { TroupeError } from '../../base/error.ts'
 import type { NamedTopic, TopicRules } from '../../contract/contract.ts'
+import { keptRules } from '../../contract/convention/retention.ts'
 import { otherPartitions } from '../../contract/errors.ts'
 import { warnOfChanges } from '../shared/warning.ts'
 import { NatsCatalog } from './catalog.ts'
@@ -21,17 +22,22 @@ export function topicCatalog(streams: Streams): TopicCatalog {
   return new NatsCatalog(streams.api.client, (topic, deadline) => prepareTopic(streams, topic, deadline))
 }
 
-async function prepareTopic(streams: Streams, { name, rules }: NamedTopic, deadline: Deadline): Promise<TopicStream> {
+async function prepareTopic(
+  streams: Streams,
+  { name, rules: given }: NamedTopic,
+  deadline: Deadline,
+): Promise<TopicStream> {
   const names = streams.names.topic(name)
-  const description = JSON.stringify({ topic: name, rules })
   const wanted = {
     name: names.stream,
-    description,
+    description: JSON.stringify({ topic: name, rules: keptRules(given) }),
     subjects: [`${names.subject}.*`],
     retention: 'limits',
-    ...limitsOf(rules, streams.maxBytes),
+    ...limitsOf(given, streams.maxBytes),
   } as const
   const { config } = await streams.ensure(wanted, { kind: 'topic', name }, deadline)
+  const rules = keptRules(given, describedRules(config, {}))
+  const description = JSON.stringify({ topic: name, rules })
   const { partitions } = describedRules(config, rules)
   if (partitions !== rules.partitions) throw otherPartitions(name, partitions)
   if (config.description !== description) {

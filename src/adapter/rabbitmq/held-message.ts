@@ -5,6 +5,7 @@ import { MAX_ATTEMPTS_HEADER } from '../../base/binary/headers.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, QueueRules } from '../../contract/contract.ts'
 import { maxAttemptsOf } from '../../contract/convention/attempts.ts'
+import { keptFor } from '../../contract/convention/retention.ts'
 import type { HeldMessage, MessageOutcome, Settler } from '../shared/queue/delivery.ts'
 import { type Continuation, continued, returnsOf } from './envelope.ts'
 import type { Sender } from './sender.ts'
@@ -99,7 +100,8 @@ function copyOf(
       { attempt: next, error },
     ]
   }
-  const expiration = rules.deadKeepMs > LONGEST_EXPIRATION_MS ? undefined : `${Math.ceil(rules.deadKeepMs)}`
+  const keepMs = keptFor('deadKeepMs', rules.deadKeepMs)
+  const expiration = keepMs > LONGEST_EXPIRATION_MS ? undefined : `${Math.ceil(keepMs)}`
   const change: Continuation = { death: type === 'reject' ? outcome.reason : 'attempts', error, expiration }
   return [{ queue: deadLettersOf(queue), delay: 0 }, change]
 }

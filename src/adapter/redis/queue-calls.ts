@@ -12,7 +12,8 @@ import type { Script } from './script.ts'
 /** Writes the rules of a queue that the scripts know. */
 export const queueRulesText: (rules: QueueRules | undefined) => string = rulesWriter((rules: QueueRules) => {
   const { order, maxAttempts, leaseMs, limit, overflow, concurrency, rate, ratePeriodMs, deadKeepMs, attemptMs } = rules
-  return { order, maxAttempts, leaseMs, limit, overflow, concurrency, rate, ratePeriodMs, deadKeepMs, attemptMs }
+  const limits = { limit, overflow, concurrency, rate, ratePeriodMs, deadKeepMs, attemptMs, omitted: rules.omitted }
+  return { order, maxAttempts, leaseMs, ...limits }
 })
 
 export const QUEUE_SCRIPTS: Readonly<Record<QueueScript, Script>> = queueScripts(queueRulesText(DEFAULT_QUEUE_RULES))

@@ -17,7 +17,8 @@
  */
 
 import { MAX_ATTEMPTS_HEADER, RETRY_HEADER } from '../../base/binary/headers.ts'
-import { CALLS, COMMANDS, forEachCall, type Script, scriptOf, WHOLE } from './script.ts'
+import { OMITTED } from '../../contract/convention/retention.ts'
+import { CALLS, COMMANDS, forEachCall, KEEP_RULES, type Script, scriptOf, WHOLE } from './script.ts'
 
 /**
  * Redis at its memory limit refuses commands that add data, unless the script has sent another write before. So workers
@@ -34,10 +35,12 @@ local now = clock[1] * 1000 + math.floor(clock[2] / 1000)
 local rings = false
 local LEVEL = 2 ^ 40
 
+${KEEP_RULES}
 local stored = call('HGET', meta, 'rules')
-if ARGV[1] ~= '' and ARGV[1] ~= stored then
-  redis.pcall('HSET', meta, 'rules', ARGV[1])
-  stored = ARGV[1]
+local wanted = ARGV[1] ~= '' and keep(ARGV[1], stored)
+if wanted and wanted ~= stored then
+  redis.pcall('HSET', meta, 'rules', wanted)
+  stored = wanted
 end
 local rules = cjson.decode(stored or DEFAULT_RULES)
 
@@ -215,7 +218,7 @@ local function die(id, lane, reason)
   found.death, found.diedAt = reason, whole(now)
   note(id, found)
   call('ZADD', dead, id, id)
-  call('ZADD', timers, now + rules.deadKeepMs, 'k' .. id)
+  call('ZADD', timers, now + (rules.deadKeepMs or ${OMITTED.deadKeepMs}), 'k' .. id)
   follow(id)
 end
 
@@ -241,7 +244,12 @@ function fire.d(id)
 end
 function fire.l(id) fail(id, free(id), backoffOf(id), '') end
 function fire.t(id) die(id, revoke(id), 'expired') end
-function fire.k(id) forgetDead(id) end
+-- The retention may have changed since the death. Without one, the timer comes again.
+function fire.k(id)
+  local kept = rules.deadKeepMs or ${OMITTED.deadKeepMs}
+  local till = (kept == ${OMITTED.deadKeepMs} and now or noteOf(id).diedAt) + kept
+  if till > now then call('ZADD', timers, till, 'k' .. id) else forgetDead(id) end
+end
 function fire.r() rings = true end
 function fire.w(dup)
   local id, till = string.match(call('HGET', known, dup) or '', '(%d+) (%d+)')

@@ -1,6 +1,7 @@
 /** Defines a script in Lua that Redis runs as one transaction. */
 
 import { createHash } from 'node:crypto'
+import { OMITTED } from '../../contract/convention/retention.ts'
 
 export interface Script {
   readonly text: string
@@ -68,4 +69,19 @@ local function later(command, name, first, second)
 end
 local function flush()
   for name in pairs(waiting) do runWaiting(name) end
+end`
+
+/** Defines `keep(text, stored)`, which returns the rules to store: see `keptRules`. Rules without a limit are absent. */
+export const KEEP_RULES: string = `
+local function keep(text, stored)
+  if not stored or text == stored then return text end
+  local given, old, isChanged = cjson.decode(text), cjson.decode(stored), false
+  for _, rule in ipairs(given.omitted or {}) do
+    if old[rule] ~= given[rule] and not (rule == 'keepMs' and old[rule] == ${OMITTED.keepMs}) then
+      given[rule], isChanged = old[rule], true
+    end
+  end
+  if not isChanged then return text end
+  given.omitted = nil
+  return cjson.encode(given)
 end`

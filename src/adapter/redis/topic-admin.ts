@@ -11,15 +11,13 @@ import type {
   TopicAdmin,
   TopicRules,
 } from '../../contract/contract.ts'
+import { keptRules } from '../../contract/convention/retention.ts'
 import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../shared/group/admin.ts'
 import { type GroupState, isExpired, type Start } from '../shared/group/state.ts'
 import type { RedisLink } from './link.ts'
 import type { RedisKeys } from './names.ts'
 import { listOf, numberOf, textOf } from './reply.ts'
-import type { RedisTopics } from './topics.ts'
-
-const NO_LIMIT = Number.POSITIVE_INFINITY
-const LIMITS = { keepMs: NO_LIMIT, keepBytes: NO_LIMIT, keepCount: NO_LIMIT }
+import { NO_LIMITS, type RedisTopics } from './topics.ts'
 
 export class RedisTopicAdmin implements TopicAdmin {
   readonly #link: RedisLink
@@ -43,7 +41,7 @@ export class RedisTopicAdmin implements TopicAdmin {
       const rulesOf = async (name: string): Promise<readonly NamedTopic[]> => {
         const meta = `${this.#names.topic(name)}:meta`
         const text = textOf(await this.#link.command(meta, (client) => client.hget(meta, 'rules'), signal))
-        return text === '' ? [] : [{ name, rules: { ...LIMITS, ...(JSON.parse(text) as TopicRules) } }]
+        return text === '' ? [] : [{ name, rules: keptRules({ ...NO_LIMITS, ...(JSON.parse(text) as TopicRules) }) }]
       }
       return (await Promise.all(names.map(rulesOf))).flat()
     })

@@ -6,7 +6,8 @@
  * - `groups`: the state of each consumer group, as a text
  */
 
-import { CALLS, forEachCall, type Script, scriptOf } from './script.ts'
+import { OMITTED } from '../../contract/convention/retention.ts'
+import { CALLS, forEachCall, KEEP_RULES, type Script, scriptOf } from './script.ts'
 
 /** How many bytes of records one call reads. */
 const PAGE_BYTES = 1_048_576
@@ -24,15 +25,28 @@ local function sizeOf(fields) return #fields[2] + #fields[4] + #fields[6] end
 local function oldestOf(stream, from) return call('XRANGE', stream, from or '-', '+', 'COUNT', 1)[1] end
 local function offsetOf(record) return tonumber(string.match(record[1], '%d+')) - 1 end
 
+-- The lowest offset of a partition that a group has not committed.
+local function unreadFrom(partition)
+  local least = math.huge
+  for _, text in ipairs(call('HVALS', groups)) do
+    local group = cjson.decode(text)
+    local lives = group.keepMs == ${OMITTED.expires} or group.usedAt + group.keepMs >= now
+    if lives then least = math.min(least, tonumber(group.partitions[partition + 1].next) or 0) end
+  end
+  return least
+end
+
 -- Removes the records that the rules of the topic do not keep.
 local function trim(partition)
   local rules = stored and cjson.decode(stored) or {}
   if not (rules.keepMs or rules.keepCount or rules.keepBytes) then return end
-  local stream, bytes = key('p' .. partition), 'bytes' .. partition
+  local stream, bytes, unread = key('p' .. partition), 'bytes' .. partition, nil
   for _ = 1, 1000 do
     local oldest = oldestOf(stream)
     if not oldest then return end
-    local isKept = not (rules.keepMs and oldest[2][8] + rules.keepMs <= now)
+    local isOld = rules.keepMs and oldest[2][8] + rules.keepMs <= now
+    if isOld and rules.keepMs == ${OMITTED.keepMs} then unread = unread or unreadFrom(partition) end
+    local isKept = not (isOld and offsetOf(oldest) < (unread or math.huge))
       and not (rules.keepCount and call('XLEN', stream) > rules.keepCount)
       and not (rules.keepBytes and number(bytes) > rules.keepBytes)
     if isKept then return end
@@ -56,9 +70,11 @@ if partitions == 0 then
   call('HSET', meta, 'partitions', wanted)
   partitions = wanted
 end
-if partitions == wanted and stored ~= ARGV[1] then
-  call('HSET', meta, 'rules', ARGV[1])
-  stored = ARGV[1]
+${KEEP_RULES}
+local text = keep(ARGV[1], stored)
+if partitions == wanted and stored ~= text then
+  call('HSET', meta, 'rules', text)
+  stored = text
 end
 local touched = {}
 ${CALLS}

@@ -29,6 +29,8 @@ import { rulesWriter } from './queue-calls.ts'
 import { listOf, numberOf, type Reply, textOf } from './reply.ts'
 import { TOPIC_SCRIPTS } from './topic-script.ts'
 
+/** The rules that the stored text leaves out. */
+export const NO_LIMITS: object = { keepMs: Infinity, keepBytes: Infinity, keepCount: Infinity }
 const rulesText = rulesWriter((rules: NamedTopic['rules']) => rules)
 
 /** Some records of a partition, and what follows them. */
@@ -210,8 +212,8 @@ export class RedisTopics implements Topics {
       (client) => client.hget(`${names.topic(name)}:meta`, 'rules'),
       signal,
     )
-    const before = reply === null ? undefined : JSON.parse(textOf(reply))
-    if (before?.partitions === rules.partitions) warnOfChanges(`topic '${name}'`, before, JSON.parse(rulesText(rules)))
+    const before = reply === null ? undefined : { ...NO_LIMITS, ...JSON.parse(textOf(reply)) }
+    if (before?.partitions === rules.partitions) warnOfChanges(`topic '${name}'`, before, rules)
   }
 }
 

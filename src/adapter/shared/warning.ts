@@ -2,6 +2,7 @@
 
 import process from 'node:process'
 import { DENIAL_MS, DenialRetry } from '../../call/denial.ts'
+import { keptRules } from '../../contract/convention/retention.ts'
 import { replacedRules } from '../../contract/errors.ts'
 import { REAL_TIME } from './time.ts'
 
@@ -27,9 +28,10 @@ export function denialRetry(what: string, translate?: (error: unknown) => unknow
  * @param what such as `queue 'orders'`
  * @param before the rules that an earlier definition has set; undefined if there was none
  */
-export function warnOfChanges(what: string, before: object | undefined, rules: object): void {
+export function warnOfChanges(what: string, before: object | undefined, given: object): void {
   if (before === undefined) return
-  const old = new Map<string, unknown>(Object.entries(before))
+  const rules = keptRules(given, before)
+  const old = new Map<string, unknown>(Object.entries(keptRules(before)))
   const next = new Map<string, unknown>(Object.entries(rules))
   const names = new Set([...old.keys(), ...next.keys()])
   warnOfReplaced(

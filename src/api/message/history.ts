@@ -5,6 +5,7 @@ import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { renamed } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, NamedTopic } from '../../contract/contract.ts'
+import { explicit, OMITTED, omittedOf } from '../../contract/convention/retention.ts'
 import type { FailureRecord } from './failure-record.ts'
 
 /** The bounds of a queue's history. The limit that is reached first counts, and the oldest entries go. */
@@ -24,7 +25,10 @@ export interface HistoryLimits {
 }
 
 /** The option `history` with its defaults, as a definition has it. `age` is the retention in milliseconds. */
-export type HistoryRules = Readonly<Record<'count' | 'age' | 'bytes', number>>
+export type HistoryRules = Readonly<Record<'count' | 'age' | 'bytes', number>> & {
+  /** The limits that the option has omitted. A history that exists keeps its values of them. */
+  readonly omitted?: readonly ('count' | 'age' | 'bytes')[]
+}
 
 /** A message that is done, or has become a dead letter. */
 export interface FinishedMessage {
@@ -127,6 +131,7 @@ const FORMER_NAMES = { age: 'retention', count: 'maxMessages', bytes: 'maxBytes'
 const MIB = 1024 * 1024
 /** One partition gives all records one order, so that one offset is a cursor. */
 const TOPIC = { partitions: 1, compact: false } as const
+const RULES = { count: 'keepCount', age: 'keepMs', bytes: 'keepBytes' } as const
 const EVENT_RULES = { ...TOPIC, keepMs: 3_600_000, keepBytes: 16 * MIB, keepCount: 100_000 }
 
 /** Checks the option `history` of a queue, and fills in its defaults. */
@@ -136,11 +141,12 @@ export function historyLimitsOf(given: boolean | HistoryLimits): HistoryRules | 
   if (typeof limits !== 'object' || limits === null)
     throw badArgument('history', 'true, false or an object such as { maxMessages: 1000 }', given)
   refuseUnknownOptions('history', limits, LIMIT_OPTIONS)
-  const { maxMessages: count = 1000, retention = '7d', maxBytes: bytes = 64 * MIB } = limits
+  const { maxMessages: count = 1000, retention, maxBytes: bytes = 64 * MIB } = limits
   checkInteger('history.maxMessages', count, 1, 1_000_000)
-  const age = checkedDuration('history.retention', retention, 1)
+  const age = retention === undefined ? undefined : Math.ceil(checkedDuration('history.retention', retention, 1))
   checkInteger('history.maxBytes', bytes, 1)
-  return { count, age: Math.ceil(age), bytes }
+  const omitted = omittedOf({ count: limits.maxMessages, age, bytes: limits.maxBytes })
+  return { count, age: age === undefined ? OMITTED.keepMs : explicit('keepMs', age), bytes, omitted }
 }
 
 /** The members of a queue's definition that decide about its history. */
@@ -154,11 +160,9 @@ export interface HistoryTopics {
   readonly events: NamedTopic
 }
 
-export function historyTopicsOf(queue: string, { count, age, bytes }: HistoryRules): HistoryTopics {
-  return {
-    finished: { name: `troupe/history/${queue}`, rules: { ...TOPIC, keepMs: age, keepBytes: bytes, keepCount: count } },
-    events: eventsTopicOf(queue),
-  }
+export function historyTopicsOf(queue: string, { count, age, bytes, omitted = [] }: HistoryRules): HistoryTopics {
+  const limits = { keepMs: age, keepBytes: bytes, keepCount: count, omitted: omitted.map((limit) => RULES[limit]) }
+  return { finished: { name: `troupe/history/${queue}`, rules: { ...TOPIC, ...limits } }, events: eventsTopicOf(queue) }
 }
 
 export function eventsTopicOf(queue: string): NamedTopic {

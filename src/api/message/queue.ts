@@ -20,6 +20,7 @@ import type {
   QueueOrder,
   QueueRules,
 } from '../../contract/contract.ts'
+import { explicit, omittedOf } from '../../contract/convention/retention.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { checkBound } from '../data/key.ts'
 import type { SchemaOption, SelfFitting } from '../data/map/map.ts'
@@ -72,7 +73,8 @@ export interface RateLimit {
 
 /**
  * Options of a queue. Except for `placement`, `retry` and `history`, they are rules that all processes share. A process sends its
- * definition when it first uses the queue, and the definition that was sent last counts.
+ * definition when it first uses the queue, and the definition that was sent last counts. But `limit`, `perKey.limit` and
+ * `deadLetter` keep their stored values if it omits them.
  */
 export interface QueueOptions {
   /**
@@ -123,7 +125,7 @@ export interface QueueOptions {
   readonly rate?: QueueRate | RateLimit
   /** Limits for each key. The queue still uses all shards. */
   readonly perKey?: PerKeyOptions
-  /** How long dead letters are kept. Default 14 days. */
+  /** How long dead letters are kept. Default: until somebody removes them. */
   readonly deadLetter?: {
     readonly retention?: Duration
     /** @deprecated Use `retention`. */
@@ -335,11 +337,12 @@ function rulesOf(options: QueueOptions): QueueRules {
     ratePeriodMs: rate.per,
     keyRate: keyRate.limit,
     keyRatePeriodMs: keyRate.per,
-    deadKeepMs: keepOf(deadLetter.retention ?? defaults.deadKeepMs),
+    deadKeepMs: deadLetter.retention === undefined ? defaults.deadKeepMs : keepOf(deadLetter.retention),
     single: single || concurrency !== NO_LIMIT || rate.limit !== NO_LIMIT,
     keyWeights,
     ...attemptRule(options.attemptTimeout),
     ...(keyLimit !== NO_LIMIT && { keyLimit }),
+    omitted: omittedOf({ limit: options.limit, keyLimit: perKey.limit, deadKeepMs: deadLetter.retention }),
   }
 }
 
@@ -376,7 +379,7 @@ function attemptRule(value: Duration | undefined): Pick<QueueRules, 'attemptMs'>
 
 /** How long dead letters are kept: at least 1 ms, because in stored rules 0 means for ever. */
 function keepOf(retention: Duration): Millis {
-  return Math.max(1, Math.ceil(checkedDurationOrInfinity('deadLetter.retention', retention)))
+  return explicit('deadKeepMs', Math.max(1, Math.ceil(checkedDurationOrInfinity('deadLetter.retention', retention))))
 }
 
 /** Options of a message. */

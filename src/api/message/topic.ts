@@ -12,6 +12,7 @@ import type {
   SkippedRecords,
   TopicRules,
 } from '../../contract/contract.ts'
+import { explicit, OMITTED, omittedOf } from '../../contract/convention/retention.ts'
 import type { SelfFitting } from '../data/map/map.ts'
 import { checkName, checkSchema, isName, placedName } from '../data/name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../data/schema.ts'
@@ -34,8 +35,8 @@ export interface TopicDefinition<Value, Input = Value> extends ValuesOption {
 
 /**
  * Options of a topic. Except for `placement`, they are rules that all processes share. A process sends its
- * definition when it first uses the topic. The definition that was sent last counts, but one with another number of
- * `partitions` is refused with `CONFLICT`.
+ * definition when it first uses the topic. An option that it omits keeps its stored value. A definition with another
+ * number of `partitions` is refused with `CONFLICT`.
  */
 export interface TopicOptions {
   /**
@@ -48,7 +49,10 @@ export interface TopicOptions {
    * first use of the topic fixes it.
    */
   readonly partitions?: number
-  /** How long records are kept, unless `maxRecords` or `maxBytes` is reached first. Default 7 days. */
+  /**
+   * How long records are kept, unless `maxRecords` or `maxBytes` is reached first. Without it, a record goes when it is
+   * a week old and each group has committed it.
+   */
   readonly retention?:
     | Duration
     | {
@@ -87,7 +91,6 @@ const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'compact',
 ])
 const FORMER_RETENTION: ReadonlySet<string> = new Set(['age', 'bytes', 'count'])
-const WEEK_MS = 7 * 24 * 3_600_000
 const MOST_PARTITIONS = 1024
 
 /**
@@ -120,10 +123,11 @@ export function defineTopic(
   checkInteger('partitions', partitions, 1, MOST_PARTITIONS)
   const rules: TopicRules = {
     partitions,
-    keepMs: keepOf(retention ?? (compact ? Number.POSITIVE_INFINITY : WEEK_MS)),
+    keepMs: retention !== undefined ? keepOf(retention) : compact ? Number.POSITIVE_INFINITY : OMITTED.keepMs,
     keepBytes: limit('maxBytes', maxBytes ?? Number.POSITIVE_INFINITY),
     keepCount: limit('maxRecords', maxRecords ?? Number.POSITIVE_INFINITY),
     compact,
+    omitted: omittedOf({ keepMs: retention, keepBytes: maxBytes, keepCount: maxRecords, compact: options.compact }),
   }
   return { kind: 'topic', name: placedName(name, placement), schema, rules, ...checkedValues(options) }
 }
@@ -165,7 +169,7 @@ export function retentionOf({ retention, maxRecords, maxBytes }: TopicOptions): 
 }
 
 function keepOf(retention: Duration): Millis {
-  return limit('retention', checkedDuration('retention', retention, 1, Number.POSITIVE_INFINITY))
+  return explicit('keepMs', limit('retention', checkedDuration('retention', retention, 1, Number.POSITIVE_INFINITY)))
 }
 
 function limit(option: string, value: number): number {
@@ -251,7 +255,7 @@ export interface TopicSubscribeOptions {
   readonly batch?: number
   /** Whether a batch is committed when the loop asks for the next one. Default false. */
   readonly autoCommit?: boolean
-  /** How long the group keeps its offsets while it has no members. Default 30 days. */
+  /** How long the group keeps its offsets while it has no members. Default: until it is deleted. */
   readonly retention?: Duration
   /** @deprecated Use `retention`. */
   readonly expires?: Millis
@@ -263,8 +267,8 @@ export interface TopicSubscribeOptions {
   readonly onInvalid?: (error: unknown, record: UnreadRecord) => unknown
   /**
    * Called when the retention has deleted records that this subscription had not read. If this function throws or
-   * rejects, the loop ends with that error before its next batch. Without it, a warning reports such records. Compacted
-   * topics report none, and other engines only as far as they can tell.
+   * rejects, the loop ends with that error before its next batch. Without it, the loop of a group ends with
+   * `COMPACTED`, and others log a warning. Compacted topics report none, and other engines only as far as they can tell.
    */
   readonly onSkipped?: (skipped: SkippedRecords) => unknown
 }

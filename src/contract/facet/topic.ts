@@ -75,7 +75,7 @@ export interface SubscribeOptions {
   readonly draining?: AbortSignal
   /** The most records in one batch. */
   readonly batch: number
-  /** How long the group keeps its offsets while it has no members; default 30 days. */
+  /** How long the group keeps its offsets while it has no members. Default, and with exactly 30 days: for ever. */
   readonly expires?: Millis
   /**
    * Called when the subscription passes over records that the retention has deleted, before it yields a later record of

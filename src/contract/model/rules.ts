@@ -40,7 +40,7 @@ export interface QueueRules {
   readonly keyRate: number
   /** The length of a period for `keyRate`, the limit of deliveries for each key. */
   readonly keyRatePeriodMs: Millis
-  /** How long dead letters are kept; default 14 days. */
+  /** How long dead letters are kept. Exactly 14 days, the default, means until somebody removes them. */
   readonly deadKeepMs: Millis
   /**
    * Whether all messages lie in one shard. True if `concurrency` or `rate` has a limit, or if priorities must hold
@@ -53,6 +53,8 @@ export interface QueueRules {
   readonly attemptMs?: Millis
   /** The most messages of one key that are not done or dead; undefined for no limit. `overflow` applies to it too. */
   readonly keyLimit?: number
+  /** The rules that the definition has omitted. A queue that exists keeps its values of them. */
+  readonly omitted?: readonly ('limit' | 'keyLimit' | 'deadKeepMs')[]
 }
 
 /** The rules of a queue for which no definition was sent. */
@@ -77,7 +79,7 @@ export const DEFAULT_QUEUE_RULES: QueueRules = {
 export interface TopicRules {
   /** The number of partitions, into which the records are divided by their keys. */
   readonly partitions: number
-  /** How long records are kept, in milliseconds. */
+  /** How long records are kept. Exactly 7 days, the default, also keeps those that a group has not committed. */
   readonly keepMs: Millis
   /** The most bytes that each partition keeps. */
   readonly keepBytes: number
@@ -85,6 +87,8 @@ export interface TopicRules {
   readonly keepCount: number
   /** Whether the topic keeps only the newest record of each key. An empty payload deletes the key. */
   readonly compact: boolean
+  /** The rules that the definition has omitted. A topic that exists keeps its values of them. */
+  readonly omitted?: readonly ('keepMs' | 'keepBytes' | 'keepCount' | 'compact')[]
 }
 
 /** How long ago a single time may have passed when its schedule is set, because clocks differ and calls take time. */

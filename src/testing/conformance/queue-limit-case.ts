@@ -17,6 +17,11 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
     await only(await scene.take(scene.consume(), 1)).acknowledge({})
     await scene.send('3')
   },
+  async 'a definition that omits `limit` keeps the stored one, and one that names it changes it'(context) {
+    await new QueueScene(context, { limit: 1 }).send('1')
+    await checkRejects(new QueueScene(context, { maxAttempts: 7, omitted: ['limit'] }).send('2'), 'FULL')
+    await new QueueScene(context, { limit: 2 }).send('2')
+  },
   async 'a full queue with `overflow: drop-oldest` takes the new message and makes the oldest a dead letter'(context) {
     const scene = new QueueScene(context, { limit: 2, overflow: 'drop-oldest' })
     for (const text of ['1', '2', '3']) await scene.send(text)

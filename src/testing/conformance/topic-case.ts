@@ -122,6 +122,25 @@ const RECORDS: readonly Case[] = topicCases({
     await scene.publishAll('a', 'b', 'c', 'd')
     checkEqual(await scene.read(scene.subscribe({ from: 'earliest' }), 2), ['c', 'd'], 'records')
   },
+  async 'a definition that omits the retention keeps the stored one, whatever its own default is'(context) {
+    await new TopicScene(context, { keepMs: 86_400_000 }).publishAll('a')
+    const scene = new TopicScene(context, { keepMs: 1, omitted: ['keepMs'] })
+    await scene.publishAll('b')
+    await scene.sleep(300)
+    await scene.publishAll('c')
+    checkEqual(
+      await scene.read(scene.subscribe({ from: 'earliest' }), 1).then(([first]) => first),
+      'a',
+      'the first record',
+    )
+  },
+  async 'a definition that omits `keepCount` keeps the stored limit, and one that names it lifts the limit'(context) {
+    await new TopicScene(context, { keepCount: 2 }).publishAll('a')
+    const scene = new TopicScene(context, { omitted: ['keepCount'] })
+    await scene.publishAll('b', 'c')
+    await new TopicScene(context).publishAll('d')
+    checkEqual(await scene.read(scene.subscribe({ from: 'earliest' }), 3), ['b', 'c', 'd'], 'records')
+  },
   async 'a pattern subscription reads the topics that match, and no others'(context) {
     const scene = (name: string): TopicScene => new TopicScene(named(context, `${context.name}.${name}`))
     const [one, two, deep] = [scene('one'), scene('two'), scene('three.deep')]

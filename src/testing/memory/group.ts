@@ -4,6 +4,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { Clock, Millis, WallMillis } from '../../base/time.ts'
 import { Feed } from '../../call/feed.ts'
 import type { CallOptions, GroupOffsets, Position, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
+import { keptFor, OMITTED } from '../../contract/convention/retention.ts'
 import { batchLost } from '../../contract/errors.ts'
 import type { MemoryPartition } from './partition.ts'
 
@@ -117,15 +118,12 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
   }
 }
 
-/** How long a consumer group keeps its offsets without a member, unless a member sets another time. */
-const KEEP_MS: Millis = 2_592_000_000
-
 export class MemoryGroup {
   readonly #name: string
   readonly #partitions: readonly MemoryPartition[]
   readonly #members: MemoryReader[] = []
   readonly #committed = new Map<number, bigint>()
-  #keepMs: Millis = KEEP_MS
+  #keepMs: Millis = OMITTED.expires
   #expiresAt: Millis = Number.POSITIVE_INFINITY
 
   constructor(name: string, partitions: readonly MemoryPartition[]) {
@@ -147,6 +145,11 @@ export class MemoryGroup {
     return this.#members.length === 0 && now >= this.#expiresAt
   }
 
+  /** Returns the first offset of a partition that the group has not committed; Infinity if the group has not begun. */
+  unreadFrom(partition: number): number {
+    return Number(this.#committed.get(partition) ?? Number.POSITIVE_INFINITY)
+  }
+
   join(reader: MemoryReader): void {
     // Check the offsets first, so that an invalid one fails this call instead of a later rebalancing.
     for (const partition of this.#partitions) partition.offsetOf(reader.options.from ?? 'earliest')
@@ -160,7 +163,7 @@ export class MemoryGroup {
     if (at >= 0) this.#members.splice(at, 1)
     // A subscription that was refused does not restart the retention.
     else if (!this.isBlank) return
-    this.#expiresAt = now + this.#keepMs
+    this.#expiresAt = now + keptFor('expires', this.#keepMs)
     this.#rebalance()
   }
 
@@ -172,7 +175,7 @@ export class MemoryGroup {
   reset(to: Position, now: Millis): void {
     const offsets = this.#partitions.map((partition) => [partition.number, partition.offsetOf(to)] as const)
     for (const [partition, offset] of offsets) this.#committed.set(partition, offset)
-    this.#expiresAt = now + this.#keepMs
+    this.#expiresAt = now + keptFor('expires', this.#keepMs)
   }
 
   status(now: WallMillis): GroupOffsets {

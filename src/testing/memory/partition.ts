@@ -5,6 +5,7 @@ import { encodeHeaders } from '../../base/binary/headers.ts'
 import { binarySearch } from '../../base/collection/lists.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { OutgoingRecord, PartitionStatus, Position, ReadRecord, TopicRules } from '../../contract/contract.ts'
+import { OMITTED } from '../../contract/convention/retention.ts'
 import { checkOffset } from '../../contract/convention/topic.ts'
 import { graceOf } from '../../native/engine/machine/topic/partition.ts'
 import { FEWEST_RECORDS, KEEP_EMPTY_MICROS } from '../../native/engine/machine/topic/record-compaction.ts'
@@ -101,19 +102,21 @@ export class MemoryPartition {
     while (this.#records.length > keepCount || (this.#bytes > keepBytes && this.#records.length > 1)) this.#drop(1)
   }
 
-  /** Drops records that are too old. Like an engine, the driver drops them in steps. */
-  age(now: WallMillis, { keepMs }: TopicRules): void {
+  /**
+   * Drops records that are too old. Like an engine, the driver drops them in steps.
+   *
+   * @param unread returns the lowest offset of a partition that a group has not committed
+   */
+  age(now: WallMillis, { keepMs }: TopicRules, unread: (partition: number) => number): void {
     if (keepMs === Number.POSITIVE_INFINITY) return
     const grace = graceOf(keepMs * 1000) / 1000
     for (let first = this.#records[0]; first !== undefined; first = this.#records[0]) {
       const dueAt = (Math.floor((first.time + keepMs) / grace) + 1) * grace
       if (dueAt > now) return
-      this.#drop(
-        Math.max(
-          1,
-          this.#position(({ time }) => time >= dueAt - keepMs),
-        ),
-      )
+      const held = keepMs === OMITTED.keepMs ? unread(this.number) : Number.POSITIVE_INFINITY
+      if (first.offset >= held) return
+      const count = this.#position(({ time, offset }) => time >= dueAt - keepMs || offset >= held)
+      this.#drop(Math.max(1, count))
     }
   }
 

@@ -16,6 +16,7 @@ import type {
 } from '../../contract/contract.ts'
 import { backoffOf, maxAttemptsOf } from '../../contract/convention/attempts.ts'
 import { lossRecord, mergeConsumers, SUSPECT_LOSSES } from '../../contract/convention/message.ts'
+import { keptFor, keptRules } from '../../contract/convention/retention.ts'
 import { movedBeyondTtl, staleDelivery } from '../../contract/errors.ts'
 import type { MemoryCalls } from './calls.ts'
 import { type DeliveryOwner, type MemoryConsumer, MemoryDelivery } from './consumer.ts'
@@ -105,12 +106,13 @@ export class MemoryQueueState implements DeliveryOwner {
     return this.#parts.placeOf(this.#rules, message)
   }
 
-  configure(rules: QueueRules): void {
+  configure(given: QueueRules): void {
+    const rules = keptRules(given, this.#rules)
     const hasNewOrder = rules.order !== this.#rules.order
     this.#rules = rules
     for (const message of this.dead.values()) this.#keepDead(message)
     // Delete expired dead letters at once: the next definition may keep them for longer again.
-    const diedBy = this.now() - rules.deadKeepMs
+    const diedBy = this.now() - keptFor('deadKeepMs', rules.deadKeepMs)
     for (const message of Array.from(this.dead.values())) if (message.diedAt <= diedBy) this.#forgetDead(message)
     this.#order.configure(rules, this.now())
     for (const message of this.live.values()) {
@@ -578,7 +580,7 @@ export class MemoryQueueState implements DeliveryOwner {
 
   #keepDead(message: MemoryMessage): void {
     message.life?.cancel()
-    const until = message.diedAt + this.#rules.deadKeepMs
+    const until = message.diedAt + keptFor('deadKeepMs', this.#rules.deadKeepMs)
     message.life = this.#parts.scheduler.at(until, () => this.#forgetDead(message))
   }
 

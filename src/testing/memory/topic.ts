@@ -20,6 +20,7 @@ import type {
   TopicRules,
 } from '../../contract/contract.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
+import { keptRules } from '../../contract/convention/retention.ts'
 import { Spread } from '../../contract/convention/spread.ts'
 import { matchesPattern, partitionOf } from '../../contract/convention/topic.ts'
 import { checkUnused, closed, groupDeleted, groupInUse, otherPartitions } from '../../contract/errors.ts'
@@ -214,8 +215,10 @@ export class MemoryTopics implements TopicFacet {
     return topic
   }
 
-  #age({ partitions, rules }: Topic): void {
-    for (const partition of partitions) partition.age(this.#clock.wallTime(), rules)
+  #age(topic: Topic): void {
+    const unread = (number: number): number =>
+      Math.min(...Array.from(this.#groupsOf(topic)?.values() ?? [], (group) => group.unreadFrom(number)))
+    for (const partition of topic.partitions) partition.age(this.#clock.wallTime(), topic.rules, unread)
   }
 
   /** Returns the groups of a topic, and first deletes the expired ones. */
@@ -239,15 +242,15 @@ export class MemoryTopics implements TopicFacet {
       if (rules.partitions !== length) throw otherPartitions(name, length)
       this.#age(known)
       if (this.#knownRules.isNew(name, rules)) {
-        known.rules = rules
-        for (const partition of known.partitions) partition.limit(rules)
+        known.rules = keptRules(rules, known.rules)
+        for (const partition of known.partitions) partition.limit(known.rules)
       }
       this.#age(known)
       return known
     }
     this.#knownRules.isNew(name, rules)
     const partitions = Array.from({ length: rules.partitions }, (_, number) => new MemoryPartition(name, number))
-    const topic: Topic = { name, rules, partitions, groups: new Map() }
+    const topic: Topic = { name, rules: keptRules(rules), partitions, groups: new Map() }
     this.#topics.set(name, topic)
     for (const reader of this.#readers) {
       if (reader.pattern === undefined || !matchesPattern(reader.pattern, name)) continue

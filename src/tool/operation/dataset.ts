@@ -43,9 +43,10 @@ export function queueNamed(given: string): QueueDefinition<unknown> {
   return defineQueue(name, { keepRules: true, ...place })
 }
 
-/** Returns a topic's definition with the rules that the topic has. */
+/** Returns a topic's definition that leaves the topic the rules that it has. */
 export function definitionOf({ name, rules }: NamedTopic): TopicDefinition<unknown> {
-  return { kind: 'topic', name, schema: undefined, rules }
+  const omitted = ['keepMs', 'keepBytes', 'keepCount', 'compact'] as const
+  return { kind: 'topic', name, schema: undefined, rules: { ...rules, omitted } }
 }
 
 export interface TopicLister {

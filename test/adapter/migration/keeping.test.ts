@@ -28,7 +28,7 @@ const SWITCHED = [0, having('switched to')]
 const DAY = 86_400_000
 const orders = defineQueue<string>('orders', { maxAttempts: 1 })
 /** No value is the default. A new rule does not compile until it is here. */
-const QUEUE_RULES: Required<QueueRules> = {
+const QUEUE_RULES: Required<Omit<QueueRules, 'omitted'>> = {
   order: 'none',
   maxAttempts: 7,
   leaseMs: 8000,
@@ -46,7 +46,7 @@ const QUEUE_RULES: Required<QueueRules> = {
   keyLimit: 900,
   attemptMs: 17_000,
 }
-const TOPIC_RULES: Required<TopicRules> = {
+const TOPIC_RULES: Required<Omit<TopicRules, 'omitted'>> = {
   partitions: 3,
   keepMs: DAY,
   keepBytes: 100_000,

@@ -75,16 +75,17 @@ function hexOf(key: string): string {
   return Buffer.from(key).toString('hex')
 }
 
-/** Writes the rules as a row of the table `queues`. Infinity becomes null. */
+/** Writes the rules as a row of the table `queues`. Infinity becomes null, and omitted limits are left out. */
 export function rowOf(rules: QueueRules): string {
+  const { omitted = [] } = rules
   return JSON.stringify({
     is_ordered: rules.order === 'key',
     attempts: Math.min(rules.maxAttempts, ENDLESS_ATTEMPTS),
     lease_ms: Math.ceil(rules.leaseMs),
     attempt_ms: rules.attemptMs === undefined ? null : Math.ceil(rules.attemptMs),
     is_single: rules.single,
-    most: rules.limit,
-    key_most: rules.keyLimit ?? null,
+    ...(!omitted.includes('limit') && { most: rules.limit }),
+    ...(!omitted.includes('keyLimit') && { key_most: rules.keyLimit ?? null }),
     overflow: rules.overflow,
     concurrency: rules.concurrency,
     key_concurrency: rules.keyConcurrency,

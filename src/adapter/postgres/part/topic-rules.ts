@@ -10,6 +10,8 @@ import type { Database, Statement, Values } from '../connection/database.ts'
 
 /** The statement that defines a topic. It has the same effect if it is repeated. */
 const DEFINE: Statement = { text: 'SELECT * FROM @.define_topic($1, $2)', isWrite: false }
+/** The rules that a definition may omit. `define_topic` takes a flag for each after the rules. */
+const OPTIONAL = ['keepMs', 'keepBytes', 'keepCount', 'compact'] as const
 const NO_LIMIT = Number.POSITIVE_INFINITY
 
 /** A row of the table `topics`. */
@@ -45,7 +47,8 @@ export class DefinedTopics {
 
   #set({ name, rules }: NamedTopic, send: (values: Values) => Promise<TopicRow[]>): Promise<void> | undefined {
     if (!this.#known.isNew(name, rules)) return undefined
-    return send([name, rulesText(rules)]).then(
+    const omitted = OPTIONAL.map((rule) => (rules.omitted?.includes(rule) === true ? 1 : 0))
+    return send([name, `${rulesText(rules).slice(0, -1)},${omitted}}`]).then(
       ([before]) => warnOfChanges(`topic '${name}'`, before && rulesOf(before), rules),
       (error: unknown) => {
         this.forget(name)

@@ -1,6 +1,7 @@
 /** Contains the tables of queues, and the SQL of their rules and limits. */
 
 import { WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
+import { OMITTED } from '../../../contract/convention/retention.ts'
 import { PLPGSQL } from './sql.ts'
 
 /**
@@ -150,6 +151,7 @@ BEGIN
   INSERT INTO @.queues (name) VALUES (in_queue) ON CONFLICT DO NOTHING;
   present := @.rules(in_queue);
   given := json_populate_record(present, rules);
+  IF given.dead_ms = ${OMITTED.deadKeepMs} THEN given.dead_ms := present.dead_ms; END IF;
   IF present.is_defined AND to_jsonb(given) = to_jsonb(present) THEN RETURN NULL; END IF;
   UPDATE @.queues SET is_ordered = given.is_ordered, attempts = given.attempts, lease_ms = given.lease_ms,
     attempt_ms = given.attempt_ms, most = given.most, overflow = given.overflow, concurrency = given.concurrency,

@@ -1,5 +1,6 @@
 /** Contains the SQL that ends the leases, messages, dead letters and other rows of queues whose time is over. */
 
+import { OMITTED } from '../../../contract/convention/retention.ts'
 import { ERA_MS } from './eras.ts'
 import { PLANNED, PLPGSQL } from './sql.ts'
 
@@ -47,7 +48,7 @@ BEGIN
   );
   IF cardinality(ids) > 0 THEN PERFORM @.bury(in_queue, ids, 'expired'); END IF;
   ids := ARRAY(
-    SELECT id FROM @.messages WHERE queue = in_queue AND state = 'dead' AND died_at <= moment - rules.dead_ms
+    SELECT id FROM @.messages WHERE queue = in_queue AND state = 'dead' AND died_at <= moment - nullif(rules.dead_ms, ${OMITTED.deadKeepMs})
     ORDER BY died_at LIMIT 10000 FOR UPDATE SKIP LOCKED
   );
   IF cardinality(ids) > 0 THEN PERFORM @.remove(in_queue, ids); END IF;
@@ -97,7 +98,7 @@ BEGIN
     ${earliest('dead', 'died_at', "@.messages WHERE state = 'dead' AND")},
     ${earliest('ids', 'look_at', '@.known WHERE look_at >= 0 AND')}
   SELECT DISTINCT name FROM (
-    TABLE held UNION ALL TABLE expiring UNION ALL TABLE ids UNION ALL SELECT name, at + (@.rules(name)).dead_ms FROM dead
+    TABLE held UNION ALL TABLE expiring UNION ALL TABLE ids UNION ALL SELECT name, at + nullif((@.rules(name)).dead_ms, ${OMITTED.deadKeepMs}) FROM dead
     UNION ALL SELECT queue, 0 FROM @.undecided
   ) due WHERE at <= moment AND NOT EXISTS (
     SELECT FROM @.marks WHERE subject IN ('engine', 'queue ' || name) AND state <> 'open'

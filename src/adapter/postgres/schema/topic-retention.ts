@@ -1,5 +1,6 @@
 /** Contains the SQL that deletes the records which a topic no longer keeps. */
 
+import { OMITTED } from '../../../contract/convention/retention.ts'
 import { PLANNED } from './sql.ts'
 
 /** The most records that one step of the upkeep looks at. Publishers of its partitions wait meanwhile. */
@@ -11,6 +12,13 @@ const FEWEST_RECORDS = 64
 const COMPACTION_DELAY_MS = 5000
 /** How long a compacted topic keeps the record that deletes a key. */
 const KEEP_EMPTY_MS = 86_400_000
+/** How often the upkeep looks at a partition whose old records a group has not committed. */
+const HELD_MS = 60_000
+
+/** The offset from which a topic without a `retention` keeps old records for its groups; null for none. */
+const heldFrom = (part: string): string =>
+  `(SELECT min(offsets[${part} + 1]) FROM @.topic_groups WHERE topic = rules.name AND rules.keep_ms = ${OMITTED.keepMs})`
+const IS_LASTING = `roster LIKE '%"keepMs":${OMITTED.expires},%'`
 
 export const TOPIC_RETENTION: string = `
 -- Deletes the oldest records of a locked partition, as long as it exceeds a limit. The limit of bytes spares the newest
@@ -18,6 +26,7 @@ export const TOPIC_RETENTION: string = `
 CREATE OR REPLACE FUNCTION @.trim_partition(rules @.topics, in_part int, most int) RETURNS int ${PLANNED} AS $$
 DECLARE
   oldest float8 := @.clock() - rules.keep_ms;
+  unread bigint := ${heldFrom('in_part')};
   kept @.partitions%ROWTYPE;
   each record;
   cut bigint;
@@ -28,7 +37,7 @@ BEGIN
     WHERE topic = rules.id AND part = in_part AND record_offset >= kept.first_offset ORDER BY record_offset LIMIT most
   LOOP
     EXIT WHEN (kept.records > rules.keep_count OR (kept.bytes > rules.keep_bytes AND kept.records > 1)
-      OR each.published_at <= oldest) IS NOT TRUE;
+      OR each.published_at <= oldest AND (each.record_offset < unread) IS NOT FALSE) IS NOT TRUE;
     kept.records := kept.records - 1;
     kept.bytes := kept.bytes - each.bytes;
     cut := each.record_offset + 1;
@@ -90,7 +99,9 @@ CREATE OR REPLACE FUNCTION @.partition_due(rules @.topics, held @.partitions) RE
 BEGIN
   IF held.records > rules.keep_count OR (held.bytes > rules.keep_bytes AND held.records > 1) THEN RETURN 0; END IF;
   RETURN least(
-    (SELECT ceil(published_at + rules.keep_ms)::bigint FROM @.records WHERE topic = held.topic AND part = held.part
+    (SELECT greatest(ceil(published_at + rules.keep_ms)::bigint,
+      CASE WHEN record_offset >= ${heldFrom('held.part')} THEN @.clock() + ${HELD_MS} END)
+      FROM @.records WHERE topic = held.topic AND part = held.part
       AND record_offset >= held.first_offset ORDER BY record_offset LIMIT 1),
     (SELECT published_at + ${COMPACTION_DELAY_MS} FROM @.records WHERE topic = held.topic AND part = held.part
       AND record_offset >= held.compacted_offset AND rules.is_compact AND held.records >= ${FEWEST_RECORDS}
@@ -108,8 +119,13 @@ DECLARE
   held @.partitions%ROWTYPE;
   rules @.topics%ROWTYPE;
 BEGIN
+  -- A group without a retention does not expire.
+  UPDATE @.topic_groups SET expires_at = ${Number.MAX_SAFE_INTEGER} WHERE ctid = ANY (ARRAY(
+    SELECT ctid FROM @.topic_groups WHERE expires_at < moment AND ${IS_LASTING} FOR UPDATE SKIP LOCKED
+  ));
   DELETE FROM @.topic_groups WHERE ctid = ANY (ARRAY(
-    SELECT ctid FROM @.topic_groups WHERE expires_at < moment ORDER BY expires_at LIMIT 1000 FOR UPDATE SKIP LOCKED
+    SELECT ctid FROM @.topic_groups WHERE expires_at < moment AND NOT ${IS_LASTING}
+    ORDER BY expires_at LIMIT 1000 FOR UPDATE SKIP LOCKED
   ));
   FOR step IN 1 .. ${STEP_PARTITIONS} LOOP
     -- Wait for the first lock, because publishers may hold that of a busy partition all the time. Waiting for a

@@ -1,11 +1,17 @@
 /** Contains the SQL that defines topics and publishes records. */
 
+import { OMITTED } from '../../../contract/convention/retention.ts'
 import { PLANNED, PLPGSQL } from './sql.ts'
 
 /** The bytes that a record counts beside its key, headers and payload, as in Troupe's own engine. */
 const HEAD_BYTES = 28
 /** How many records above the limits a publisher deletes, beside as many as it adds. The upkeep deletes the rest. */
 const TRIMMED_RECORDS = 100
+
+/** The rules of a topic after `define_topic`. The default of `keep_ms` counts as omitted, also from earlier programs. */
+const KEPT = `CASE WHEN given[2] = ${OMITTED.keepMs} OR given[6] = 1 AND keep_ms IS DISTINCT FROM ${OMITTED.keepMs}
+    THEN keep_ms ELSE given[2] END, CASE given[7] WHEN 1 THEN keep_bytes ELSE given[3] END,
+    CASE given[8] WHEN 1 THEN keep_count ELSE given[4] END, CASE given[9] WHEN 1 THEN is_compact ELSE given[5] = 1 END`
 
 /** The parameters for the records of a statement, each with the name and rules of its topic. */
 export const RECORDS = `record_topics text[], record_rules text[], record_parts bigint[], record_keys bytea[],
@@ -110,14 +116,14 @@ CREATE OR REPLACE FUNCTION @.revisit_topic(in_topic bigint) RETURNS void LANGUAG
   ))
 $$;
 
--- Sets the rules of a topic. Returns the topic as it was before.
+-- Sets the rules of a topic, except those that the four flags after them call omitted. Returns the topic as it was before.
 CREATE OR REPLACE FUNCTION @.define_topic(in_name text, rules text) RETURNS @.topics ${PLPGSQL} AS $$
 DECLARE
   given float8[] := rules;
   present @.topics%ROWTYPE := @.open_topic(in_name, rules);
 BEGIN
-  UPDATE @.topics SET keep_ms = given[2], keep_bytes = given[3], keep_count = given[4], is_compact = given[5] = 1
-  WHERE name = in_name AND ARRAY[keep_ms, keep_bytes, keep_count, is_compact::int] IS DISTINCT FROM given[2:5];
+  UPDATE @.topics SET (keep_ms, keep_bytes, keep_count, is_compact) = (${KEPT})
+  WHERE name = in_name AND (keep_ms, keep_bytes, keep_count, is_compact) IS DISTINCT FROM (${KEPT});
   IF FOUND THEN PERFORM @.revisit_topic(present.id); END IF;
   RETURN present;
 END $$;

@@ -5,6 +5,7 @@
 
 import { randomUUID } from 'node:crypto'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { keptFor, OMITTED } from '../../../contract/convention/retention.ts'
 
 /** Where a partition is read next: at an offset, or at a time if the engine cannot tell its offset. */
 export type Start = number | { readonly time: WallMillis }
@@ -28,22 +29,21 @@ export interface GroupState {
   readonly keepMs: Millis
 }
 
-/** How long a group keeps its offsets without a member, unless a member sets another time. */
-const KEEP_MS: Millis = 2_592_000_000
-
 /** After how long without a sign of life a member counts as gone. Its clock may differ by some seconds. */
 export const GONE_MS: Millis = 15_000
 
 export function newGroup(name: string, starts: readonly Start[], now: WallMillis): GroupState {
   const partitions = starts.map((next) => ({ owner: '', next }))
-  return { name, id: randomUUID(), members: {}, partitions, usedAt: now, keepMs: KEEP_MS }
+  return { name, id: randomUUID(), members: {}, partitions, usedAt: now, keepMs: OMITTED.expires }
 }
 
 /** Whether there is no group, or nobody has used it for as long as it keeps its offsets. */
 export function isExpired(state: GroupState | undefined, now: WallMillis): boolean {
   if (state === undefined) return true
   // A short time may pass between two signs of life of a member.
-  return state.usedAt + Math.max(state.keepMs, Object.keys(state.members).length > 0 ? GONE_MS : 0) < now
+  return (
+    state.usedAt + Math.max(keptFor('expires', state.keepMs), Object.keys(state.members).length > 0 ? GONE_MS : 0) < now
+  )
 }
 
 export function ownedBy({ partitions }: GroupState, member: string): readonly number[] {

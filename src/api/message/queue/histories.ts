@@ -11,6 +11,7 @@ import type { CallOptions, Delivery, NamedTopic } from '../../../contract/contra
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { LISTENERS, type Listener, noticeQueueOf } from '../../../contract/convention/death-notice.ts'
 import { KnownRules } from '../../../contract/convention/known-rules.ts'
+import { keptRules } from '../../../contract/convention/retention.ts'
 import { outside } from '../../../contract/middleware/within.ts'
 import { type HistoryOption, type HistoryRules, type HistoryTopics, historyTopicsOf } from '../history.ts'
 import type { MessageParts, QueueHistories } from '../parts.ts'
@@ -95,10 +96,10 @@ export class Histories implements QueueHistories {
   async find(definition: HistoryOption, options: CallOptions): Promise<HistoryTopics> {
     const { name } = definition
     this.#checkSupport(name)
-    const own = this.use(definition)
-    if (own !== undefined) return own
-    const limits = await this.#get(name, options)
-    if (limits !== undefined && limits !== false) return historyTopicsOf(name, limits)
+    const own = this.use(definition) && this.#defined.get(name)?.limits
+    const stored = own && !own.omitted?.length ? own : await this.#get(name, options)
+    const limits = own ? keptRules(own, stored || undefined) : stored
+    if (limits) return historyTopicsOf(name, limits)
     throw new TroupeError('NOT_FOUND', `the queue '${name}' keeps no history: define it with \`history: true\``)
   }
 
@@ -169,9 +170,10 @@ export class Histories implements QueueHistories {
   }
 
   /** After its first time, a program only fills an empty entry, so that two definitions do not undo each other. */
-  async #store(name: string, limits: Limits, isNew: boolean): Promise<void> {
+  async #store(name: string, given: Limits, isNew: boolean): Promise<void> {
     const { driver, codec } = this.#partsOf()
     const stored = await this.#get(name, {})
+    const limits = given && keptRules(given, stored || undefined)
     const isRight = JSON.stringify(stored ?? false) === JSON.stringify(limits)
     if (isRight || !(isNew || stored === undefined)) return
     await driver.maps.set(CATALOGUE, keyOf(name), codec.encode(limits), {})

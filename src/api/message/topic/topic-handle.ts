@@ -26,7 +26,9 @@ import type {
   Position,
   Published,
   RecordBatch,
+  SubscribeOptions,
 } from '../../../contract/contract.ts'
+import { explicit } from '../../../contract/convention/retention.ts'
 import { CALL_OPTIONS, checkedCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
 import { checkDate } from '../../data/date.ts'
 import { checkBound } from '../../data/key.ts'
@@ -54,6 +56,7 @@ import {
 } from '../topic.ts'
 import { commitThroughOutages } from './batch-commit.ts'
 import { GroupLoop } from './group-loop.ts'
+import { endingAtLoss } from './lost-records.ts'
 import { RecordReader } from './record-reader.ts'
 import { openTable } from './table-view.ts'
 
@@ -156,12 +159,12 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     if (retention !== undefined) subscribe.expires = checkedRetention(retention, options.group)
     if (options.from !== undefined) this.#checkPosition(options.from)
     const reader = new RecordReader(this.#definition, this.#parts, options)
-    const { driver, ending } = this.#parts
+    const { ending } = this.#parts
     // With the Troupe's own signal, a member would cut off its drain.
     if (options.group !== undefined && options.signal === ending && !ending.aborted) delete subscribe.signal
     const read = (more?: { readonly draining: AbortSignal }): AsyncIterable<TopicBatch<Value>> =>
       mapStream(
-        () => driver.topics.subscribe(this.#topic, { ...subscribe, ...more, batch, onSkipped: reader.noteSkipped }),
+        () => this.#subscribe({ ...subscribe, ...more, batch, onSkipped: reader.noteSkipped }, onSkipped !== undefined),
         (records) => batchOf(this.#parts, records, reader.read(records)),
         orderlyEnd(ending),
       )
@@ -174,6 +177,12 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     const loops = options.group === undefined || hotReload === undefined ? batches : hotReload.loops(name, batches)
     if (!autoCommit) return loops
     return { [Symbol.asyncIterator]: () => new CommittingIterator(loops[Symbol.asyncIterator](), this.#parts) }
+  }
+
+  #subscribe(options: SubscribeOptions, acceptsLoss: boolean): AsyncIterable<RecordBatch> {
+    const { topics } = this.#parts.driver
+    if (options.group === undefined || acceptsLoss) return topics.subscribe(this.#topic, options)
+    return endingAtLoss(options.group, (onSkipped) => topics.subscribe(this.#topic, { ...options, onSkipped }))
   }
 
   async peek(given: TopicPeekOptions): Promise<PeekedRecords<Value>> {
@@ -286,7 +295,7 @@ function checkOffset(name: string, offset: bigint): void {
 
 function checkedRetention(retention: Duration, group: string | undefined): Millis {
   if (group === undefined) throw invalidArgument('`retention` applies to a group only: add `group`')
-  return checkedDuration('retention', retention, 1, Number.POSITIVE_INFINITY)
+  return explicit('expires', checkedDuration('retention', retention, 1, Number.POSITIVE_INFINITY))
 }
 
 function batchOf<Value>(

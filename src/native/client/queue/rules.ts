@@ -16,7 +16,7 @@ import {
 import { ASK, commandVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
-import { ATTEMPT_MS, isUnanswered, RuleBook, type RuleKind, waitFor } from '../route/rule-book.ts'
+import { ATTEMPT, isUnanswered, RuleBook, type RuleKind, waitFor } from '../route/rule-book.ts'
 
 /** A queue whose rules all shards have. */
 export interface RuledQueue extends NamedQueue {
@@ -36,11 +36,12 @@ interface Learnt {
   waiting: number
 }
 
-const KIND: RuleKind = {
+const KIND: Omit<RuleKind<QueueRules>, 'read'> = {
   noun: 'queue',
   configure: commandVerb(QUEUE_COMMAND.configure),
   confirm: commandVerb(QUEUE_COMMAND.confirm),
   fields: QUEUE_SETTINGS,
+  encode: encodeConfigure,
 }
 /** How long rules that were read are used, before they are read again because others may have changed them. */
 const LEARNT_MS: Millis = 5000
@@ -55,7 +56,7 @@ function hasRules(queue: NamedQueue): queue is RuledQueue {
 
 export class QueueRuleBook {
   readonly #router: Router
-  readonly #book: RuleBook
+  readonly #book: RuleBook<QueueRules>
   readonly #learnt = new Map<string, Learnt>()
   /** The rules of a definition without those that a cluster of this level does not know. */
   readonly #reduced = new WeakMap<QueueRules, { readonly level: number; readonly rules: QueueRules }>()
@@ -69,7 +70,7 @@ export class QueueRuleBook {
 
   constructor(router: Router) {
     this.#router = router
-    this.#book = new RuleBook(router, KIND)
+    this.#book = new RuleBook(router, { ...KIND, read: (shard, name) => this.#read(shard, name) })
   }
 
   /** Returns the queue with its rules, if a call can rely on them at once. */
@@ -146,8 +147,7 @@ export class QueueRuleBook {
     const { name, rules } = queue
     // The level of the cluster is known only when the router is ready.
     if ((rules.attemptMs ?? rules.keyLimit) !== undefined) await this.#router.whenReady(options)
-    const sent = this.#knownTo(rules)
-    await this.#book.publish(name, sent, (writer) => encodeConfigure(writer, name, sent), options)
+    await this.#book.publish(name, this.#knownTo(rules), options)
     // Forget the rules that were read earlier, because they may be outdated now.
     this.#learnt.delete(name)
     return { name, rules }
@@ -207,14 +207,17 @@ export class QueueRuleBook {
     return learnt
   }
 
+  async #read(shard: number, name: string): Promise<QueueRules> {
+    const value = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.settings, name))
+    return decodeSettingsAnswer(await this.#router.submit(new Operation(ASK, { shard, value }), ATTEMPT))
+  }
+
   async #fetch(name: string, learnt: Learnt): Promise<void> {
     const { length } = await this.#router.whenReady(ENDLESS)
     while (learnt.queue === undefined) {
       const shard = placeFrom(this.#router.shardOf(name, ''), length, (each) => this.#router.isDown(each))
       try {
-        const value = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.settings, name))
-        const answer = await this.#router.submit(new Operation(ASK, { shard, value }), { timeout: ATTEMPT_MS })
-        learnt.queue = { name, rules: decodeSettingsAnswer(answer) }
+        learnt.queue = { name, rules: await this.#read(shard, name) }
       } catch (error) {
         if (learnt.waiting === 0 || !isUnanswered(error)) throw error
         learnt.failure = error

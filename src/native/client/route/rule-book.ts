@@ -1,5 +1,6 @@
 /** Tells every shard the rules of a queue or topic before anything is sent that relies on them. */
 
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { RecentNames } from '../../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type Timer } from '../../../base/time.ts'
@@ -7,20 +8,26 @@ import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { isOutage, LONG_PAUSES, retry } from '../../../call/retry.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { keptRules } from '../../../contract/convention/retention.ts'
 import { placeFrom } from '../../../contract/convention/spread.ts'
 import { replacedRules } from '../../../contract/errors.ts'
-import { fieldsOf } from '../../format/command/command.ts'
+import { differing, fieldsOf } from '../../format/command/command.ts'
 import { TOPIC_IDLE_MICROS } from '../../format/command/topic.ts'
-import type { Done, Encode } from './body.ts'
+import type { Done } from './body.ts'
 import { overloadedError } from './failure.ts'
 import { Operation, type Verb } from './operation.ts'
 import { ENDLESS, type Router } from './router.ts'
 
+interface Rules {
+  readonly omitted?: readonly string[]
+}
+
 interface Known {
   /** The object with the rules that the last call passed. Most calls pass the same one. */
-  rules: object
-  readonly body: Uint8Array
-  /** The body as text. */
+  rules: Rules
+  /** The body of the command that sets the rules, with the stored values of the omitted ones once they were read. */
+  body: Uint8Array
+  /** The given rules as text. */
   readonly signature: string
   /** Earlier rules of this name: an old definition that is still in use does not restore them. */
   readonly earlier: ReadonlySet<string>
@@ -50,34 +57,36 @@ const REMINDER_MS: Millis = 10_000
 export const ATTEMPT_MS: Millis = 3000
 /** How often a call that waits for a shard looks whether that is down. */
 const LOOK_MS: Millis = 250
-const ATTEMPT: CallOptions = { timeout: ATTEMPT_MS }
+export const ATTEMPT: CallOptions = { timeout: ATTEMPT_MS }
 
 /** The differences between the rules of queues and those of topics. */
-export interface RuleKind {
+export interface RuleKind<Given extends Rules> {
   readonly noun: 'queue' | 'topic'
   /** Replaces all earlier rules. Returns a bit for each of `fields` that was different. */
   readonly configure: Verb<Done>
   /** Sets the rules only where a shard has none. */
   readonly confirm: Verb<Done>
-  readonly fields: readonly string[]
+  readonly fields: readonly (keyof Given & string)[]
+  /** Writes the body of these commands. */
+  readonly encode: (writer: ByteWriter, name: string, rules: Given) => void
   /** The shard that gets the rules first, if the first definition fixes some of them for good. */
   readonly home?: (name: string) => number
   /**
-   * Rejects if the rules conflict with those of the shard, and says whether it has any. All shards that are not down are
+   * Returns the rules of the shard, and rejects if the given ones conflict with them. All shards that are not down are
    * asked before one of them gets the rules.
    */
-  readonly check?: (shard: number, body: Uint8Array, options: CallOptions) => Promise<boolean>
+  readonly read: (shard: number, name: string, given: Given) => Promise<Given | undefined>
 }
 
-export class RuleBook {
+export class RuleBook<Given extends Rules> {
   readonly #router: Router
-  readonly #kind: RuleKind
+  readonly #kind: RuleKind<Given>
   /** The rules of a name that was forgotten here are sent again when they are used. */
   readonly #known = new RecentNames<Known>()
   /** The number of calls that wait to be sent, with their bodies in memory. */
   #waiting = 0
 
-  constructor(router: Router, kind: RuleKind) {
+  constructor(router: Router, kind: RuleKind<Given>) {
     this.#router = router
     this.#kind = kind
   }
@@ -119,13 +128,11 @@ export class RuleBook {
   /**
    * Sends the rules to all shards. Callers share the work, which continues until it succeeds, but each waits only as
    * long as its own timeout.
-   *
-   * @param encode writes the body of the command that sets the rules
    */
-  async publish(name: string, rules: object, encode: Encode, options: CallOptions): Promise<void> {
+  async publish(name: string, rules: Given, options: CallOptions): Promise<void> {
     if (this.#waiting >= WAITING_LIMIT)
       throw overloadedError(`${WAITING_LIMIT} calls that wait for the options of their queue`)
-    const entry = this.#entryOf(name, rules, encode)
+    const entry = this.#entryOf(name, rules)
     const { clock } = this.#router
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     this.#waiting++
@@ -142,17 +149,21 @@ export class RuleBook {
     }
   }
 
-  #entryOf(name: string, rules: object, encode: Encode): Known {
+  #entryOf(name: string, rules: Given): Known {
     if (this.#router.clock.now() >= (this.#known.get(name)?.staleAt ?? Number.POSITIVE_INFINITY)) this.renew(name)
     const known = this.#known.get(name)
     if (known?.rules === rules) return known
-    const body = this.#router.bodies.write(encode).slice()
-    const signature = body.join()
+    const body = this.#bodyOf(name, rules)
+    const signature = `${body} ${rules.omitted ?? ''}`
     const isSaid = known?.signature === signature || known?.earlier.has(signature) === true
     const given = { rules, body, signature, earlier: earlierOf(known) }
     const entry = known !== undefined && isSaid ? known : this.#begin(name, given, this.#kind.configure)
     entry.rules = rules
     return entry
+  }
+
+  #bodyOf(name: string, rules: Given): Uint8Array {
+    return this.#router.bodies.write((writer) => this.#kind.encode(writer, name, rules)).slice()
   }
 
   #begin(name: string, { rules, body, signature, earlier }: Said, verb: Verb<Done>): Known {
@@ -180,10 +191,20 @@ export class RuleBook {
     return entry
   }
 
-  async #publish(name: string, entry: Known, verb: Verb<Done>): Promise<void> {
+  /**
+   * Omitted rules keep their stored values. So that these do not undo the rules that another process sets meanwhile, the
+   * first attempt replaces no rules unless it has read different ones.
+   */
+  async #publish(name: string, entry: Known, wanted: Verb<Done>, isRepeat = false): Promise<void> {
+    const { configure, confirm, fields } = this.#kind
+    const given = entry.rules as Given
     const groups = await this.#router.whenReady(ENDLESS)
-    const isFixed = await this.#check(groups, entry)
     const home = this.#kind.home?.(name)
+    const keeps = wanted === configure && (given.omitted?.length ?? 0) > 0
+    const stored = keeps || home !== undefined ? await this.#read(groups, name, entry) : []
+    const rules = keptRules(given, ...stored)
+    if (keeps) entry.body = this.#bodyOf(name, rules)
+    const verb = keeps && !isRepeat && stored.every((each) => differing(each, rules, fields) === 0) ? confirm : wanted
     const tell = async (shard: number): Promise<number> => {
       const attempt = (): Promise<number> => this.#tell(shard, entry, verb)
       const told = attempt()
@@ -191,13 +212,18 @@ export class RuleBook {
       if (bits === undefined) told.catch(() => this.#insist(name, entry, attempt))
       return bits ?? 0
     }
-    const atHome = home === undefined ? 0 : await (isFixed ? tell(home) : this.#tell(home, entry, verb))
+    const atHome = home === undefined ? 0 : await (stored.length > 0 ? tell(home) : this.#tell(home, entry, verb))
     const others = [...groups.keys()].filter((shard) => shard !== home)
     const answers = await Promise.all(others.map(tell))
-    const replaced = [atHome, ...answers].find((bits) => bits !== 0)
-    if (replaced === undefined || verb !== this.#kind.configure) return
-    if (await this.#compares(placeFrom(home ?? 0, groups.length, this.#router.avoids), entry))
-      this.#warn(name, entry.rules, replaced)
+    const replaced = fieldsOf(
+      [atHome, ...answers].reduce((all, bits) => all | bits),
+      fields,
+    )
+    if (replaced.length === 0 || wanted !== configure) return
+    if (verb !== wanted) return this.#publish(name, entry, wanted, true)
+    const changed = replaced.filter((field) => given.omitted?.includes(field) !== true)
+    if (changed.length > 0 && (await this.#compares(placeFrom(home ?? 0, groups.length, this.#router.avoids), entry)))
+      this.#router.options.warn?.(replacedRules(`${this.#kind.noun} '${name}'`, rules, changed))
   }
 
   /** Repeats a refused request for which no call waits any more, until other rules replace these. */
@@ -220,15 +246,15 @@ export class RuleBook {
     })
   }
 
-  /** Asks the shards whether they would accept the rules. Returns whether one has rules of this name. */
-  async #check(shards: readonly number[], entry: Known): Promise<boolean> {
-    const { check } = this.#kind
-    if (check === undefined) return false
+  /** Asks the shards whether they would accept the rules. Returns the rules of those that have any. */
+  async #read(shards: readonly number[], name: string, entry: Known): Promise<readonly Given[]> {
+    const given = entry.rules as Given
     let isOver = false
-    const ask = async (shard: number): Promise<boolean> => !isOver && check(shard, entry.body, ATTEMPT)
+    const answerOf = (shard: number): Promise<Given | undefined> =>
+      persist(entry, async () => (isOver ? undefined : this.#kind.read(shard, name, given)))
     try {
-      const answerOf = (shard: number): Promise<boolean> => persist(entry, () => ask(shard))
-      return (await Promise.all(shards.map((shard) => this.#unlessDown(shard, answerOf(shard))))).includes(true)
+      const answers = await Promise.all(shards.map((shard) => this.#unlessDown(shard, answerOf(shard))))
+      return answers.filter((rules) => rules !== undefined)
     } finally {
       isOver = true
     }
@@ -241,11 +267,6 @@ export class RuleBook {
       () => true,
       () => false,
     )
-  }
-
-  #warn(name: string, rules: object, replaced: number): void {
-    const { noun, fields } = this.#kind
-    this.#router.options.warn?.(replacedRules(`${noun} '${name}'`, rules, fieldsOf(replaced, fields)))
   }
 
   /** Sends the rules to one shard. Repeating this is harmless. Returns which of them were different. */

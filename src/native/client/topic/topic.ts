@@ -18,6 +18,7 @@ import type {
   RecordRange,
   SubscribeOptions,
   TopicFacet,
+  TopicRules,
 } from '../../../contract/contract.ts'
 import { Spread } from '../../../contract/convention/spread.ts'
 import { checkOffset, matchesPattern, partitionOf, recordsBehind } from '../../../contract/convention/topic.ts'
@@ -52,7 +53,7 @@ import { refusal } from '../route/failure.ts'
 import { readPages } from '../route/lists.ts'
 import { Operation } from '../route/operation.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
-import { RuleBook, type RuleKind } from '../route/rule-book.ts'
+import { ATTEMPT, RuleBook, type RuleKind } from '../route/rule-book.ts'
 import { NativeGroupMember } from './member.ts'
 import type { StartOffset } from './partition.ts'
 import { countRecords, fetchRecords, readRecords } from './read.ts'
@@ -64,16 +65,17 @@ const PUBLISH: Measured = { kind: 'topic', operation: 'publish' }
 const PUBLISH_ALONE = commandVerb(TOPIC_COMMAND.publish, PUBLISH)
 const TRANSACTION = orderedVerb(commandVerb(COMMAND.transaction, PUBLISH))
 const COMMIT = commandVerb(TOPIC_COMMAND.commit)
-const KIND: RuleKind = {
+const KIND: Omit<RuleKind<TopicRules>, 'read'> = {
   noun: 'topic',
   configure: commandVerb(TOPIC_COMMAND.topicConfigure),
   confirm: commandVerb(TOPIC_COMMAND.topicConfirm),
   fields: TOPIC_SETTINGS,
+  encode: encodeTopicConfigure,
 }
 
 export class NativeTopics implements TopicFacet {
   readonly #router: Router
-  readonly #rules: RuleBook
+  readonly #rules: RuleBook<TopicRules>
   /** Chooses the partitions of records without a key. */
   readonly #spread: Spread
   /** The key of its operations is the partition. */
@@ -85,8 +87,7 @@ export class NativeTopics implements TopicFacet {
     this.#router = router
     this.#spread = new Spread(router.scheduler)
     const home = (name: string): number => router.shardOf(name, '')
-    const check = checkPartitions.bind(undefined, router)
-    this.#rules = new RuleBook(router, { ...KIND, home, check })
+    this.#rules = new RuleBook(router, { ...KIND, home, read: readRules.bind(undefined, router) })
   }
 
   publish(
@@ -217,7 +218,7 @@ export class NativeTopics implements TopicFacet {
   async prepare({ name, rules }: NamedTopic, options: CallOptions): Promise<void> {
     if (this.#rules.has(name, rules)) return this.#rules.remind(name)
     try {
-      await this.#rules.publish(name, rules, (writer) => encodeTopicConfigure(writer, name, rules), options)
+      await this.#rules.publish(name, rules, options)
     } catch (error) {
       if (!isTroupeError(error, 'CONFLICT')) throw error
       throw otherPartitions(name, Number(error.details.revision))
@@ -373,30 +374,23 @@ export class NativeTopics implements TopicFacet {
 }
 
 /**
- * Rejects with `CONFLICT` if the shard knows the topic with another number of partitions, and changes nothing. Shards
- * without records forget an idle topic, and would accept any number.
- *
- * @param definition the body of `topicConfigure`
+ * Returns the rules that a shard has for a topic. Rejects with `CONFLICT` if they have another number of partitions:
+ * shards without records forget an idle topic, and would accept any number.
  */
-async function checkPartitions(
+async function readRules(
   router: Router,
   shard: number,
-  definition: Uint8Array,
-  options: CallOptions,
-): Promise<boolean> {
-  const wanted = readTopic(new ByteReader(definition))
+  name: string,
+  given: TopicRules,
+): Promise<TopicRules | undefined> {
   const query = new ByteWriter()
   query.u8(TOPIC_QUERY.topics)
-  encodePage(query, justBefore(wanted.name), 1)
-  const answer = await router.submit(new Operation(ASK, { shard, value: query.take(0) }), options)
+  encodePage(query, justBefore(name), 1)
+  const answer = await router.submit(new Operation(ASK, { shard, value: query.take(0) }), ATTEMPT)
   const page = new ByteReader(answer, ANSWER_HEAD_BYTES + 1)
-  const known = page.u32() === 0 ? undefined : readTopic(page)
-  if (known?.name === wanted.name && known.partitions !== wanted.partitions) throw refusal('conflict', known.partitions)
-  return known?.name === wanted.name
-}
-
-function readTopic(reader: ByteReader): { readonly name: string; readonly partitions: number } {
-  return { name: reader.text(), partitions: decodeTopicSettings(reader).partitions }
+  const known = page.u32() > 0 && page.text() === name ? decodeTopicSettings(page) : undefined
+  if (known !== undefined && known.partitions !== given.partitions) throw refusal('conflict', known.partitions)
+  return known
 }
 
 /** Returns a text that sorts directly before this name. */

@@ -38,10 +38,15 @@ import type { LeaderMicros } from './batch.ts'
  *   members. {@link MEMBERS} says what becomes of them; `conflict` if it has any that it must keep. `absent` if there is
  *   no such group.
  * - `groupKeep` `[topic text, group text, lease u53, milliseconds u53]`, from level 3 on: how long the group keeps its
- *   offsets without a member, {@link GROUP_KEEP_MS} by default. `fenced` if the lease is not a member.
+ *   offsets without a member, {@link GROUP_KEEP_MS} by default, which from level 7 on means for ever. `fenced` if the lease is not a member.
  *   From level 5 on, it may also be an operator's.
  * - `withdraw` `[topic text, group text, lease u53, partition u32]`, from level 5 on, is like `leave`. But the lease may
  *   still commit in this partition, which gets its next owner when the lease ends.
+ * - `committed` `[(topic text, partition u32) …]`, from level 7 on, changes nothing. After the number, the reply has a
+ *   u53 for each partition: the lowest offset that a group of this shard has committed, or the highest number.
+ * - `trim` `[(topic text, partition u32, offset u53) …]`, from level 7 on, drops the records before these offsets that
+ *   are too old, and forgets an idle partition that ends there. From that level on, nothing else drops the old records of a topic without a `retention`, and `topicConfirm`
+ *   gives such a topic its `keepMs`.
  *
  * From level 3 on, a shard forgets a topic that has no records and was not used for {@link TOPIC_IDLE_MICROS}, and a
  * group that had no member for too long. Later partitions begin above the offsets of forgotten ones, so that a group
@@ -60,6 +65,8 @@ export const TOPIC_COMMAND = {
   topicConfirm: 104,
   groupKeep: 105,
   groupDelete: 106,
+  committed: 107,
+  trim: 108,
   withdraw: 110,
 } as const
 

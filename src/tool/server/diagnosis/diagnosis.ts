@@ -239,7 +239,7 @@ function calendars(nodes: readonly NodeReport[], middle: number): readonly Found
  * limit on purpose.
  */
 export function needsAction({ code }: Found): boolean {
-  return code !== 'CLOCK_SET_BACK' && code !== 'LIMIT_REACHED'
+  return code !== 'CLOCK_SET_BACK' && code !== 'LIMIT_REACHED' && code !== 'DISK_HELD'
 }
 
 function leads(nodes: readonly NodeReport[]): readonly Found[] {

@@ -50,8 +50,12 @@ export interface GroupPorts extends TimePorts {
   sendToLeader(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void
   /** The range shard that has this key now, as far as this node knows. */
   rangeShardOf(map: string, key: string): number | undefined
+  /** The number of the shards that keys are hashed to. */
+  shardCount(): number
   /** The level that the members have agreed on. */
   level(): Level
+  /** Whether this node has just started, and the members may be about to agree on level 7. */
+  awaitsLevel(): boolean
   send(to: NodeId, group: GroupId, message: RaftMessage): void
   /** Called for the first linearizable read of a turn. The node calls `takeReads` at the end of the turn. */
   reading(group: Group): void
@@ -156,6 +160,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       scheduler: this.#containment,
       shards: {
         shard,
+        count: ports.shardCount,
         send: (to, command, target, id) => ports.sendToLeader(to, command, target, id),
         rangeShardOf: (map, key) => ports.rangeShardOf(map, key),
       },
@@ -525,6 +530,12 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
 
   #propose(shard: ShardReplica): void {
     if (!shard.hasProposal) return
+    // The first entry after a stop drops what has become too old meanwhile. Level 7 keeps more of it.
+    const isFirst = shard.time.isStale && this.isLeader && this.id !== META_GROUP
+    if (isFirst && this.#ports.awaitsLevel() && shard.machine.dueAt <= shard.time.estimate()) {
+      shard.tasks.leadLater(() => shard.lead(this.applied.index))
+      return
+    }
     if (shard.acks?.needsAll === true) this.core.submit({ type: 'hurry' }, this.#ports.clock.now())
     const id = ++this.#requests
     const payload = shard.take(id, this.#ports.level())

@@ -3,8 +3,9 @@
 import { assert } from '../../../../base/assert.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
 import type { Random } from '../../../../base/random.ts'
+import type { Millis } from '../../../../base/time.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
-import { expectLevel, FIRST_LEVEL, LEVEL_0_3, type Level } from '../../../format/command/level.ts'
+import { expectLevel, FIRST_LEVEL, LEVEL_0_3, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import type { Placed } from '../../../format/sharding/placement.ts'
 import { allRanges, type RangeShard } from '../../../format/sharding/ranges.ts'
 import { createShardMap, firstPlacesOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
@@ -56,7 +57,8 @@ interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' 
 }
 
 /** The calls of the replicas to their node. */
-export interface GroupHandlers extends Omit<GroupPorts, keyof Resources | 'self' | 'level' | 'snapshot'> {
+export interface GroupHandlers
+  extends Omit<GroupPorts, keyof Resources | 'self' | 'level' | 'awaitsLevel' | 'shardCount' | 'snapshot'> {
   /** Called when the meta group has committed a new shard map, a new level or other members. */
   decided(shardMap: ShardMap | undefined, level: Level, members: MemberList): void
   /** The highest level that all members but a lost one can execute, as far as they have introduced themselves. */
@@ -109,6 +111,8 @@ interface GroupSettings {
   readonly holdsLevel?: boolean | undefined
 }
 
+/** How long after its start a node waits for level 7: if all members are known to have it, and if not. */
+const LEVEL_WAIT_MS = { known: 60_000, unknown: 5000 } as const
 const NO_SNAPSHOT: SnapshotHeader = { position: ORIGIN, chain: 0, configuration: new Uint8Array(0) }
 
 export class Groups {
@@ -140,6 +144,7 @@ export class Groups {
   /** Caches that all replicas were loaded. `takeReviewed` clears it when it finds a changed replica. */
   #wereLoaded = false
   #level: Level
+  readonly #startedAt: Millis
   #hasLeft = false
 
   /** Starts no replica yet. */
@@ -150,6 +155,7 @@ export class Groups {
     this.#resources = resources
     this.#settings = settings
     this.#level = resources.manifest.facts.level
+    this.#startedAt = resources.clock.now()
     this.#mayHavePromised = resources.manifest.facts.mayHavePromised
     this.#handlers = handlers
     this.#hash = new KeyHash(settings.hashSecret)
@@ -442,6 +448,12 @@ export class Groups {
     return this.#settings.holdsLevel === true && this.#level > FIRST_LEVEL
   }
 
+  #awaitsLevel(): boolean {
+    if (this.#level >= LEVEL_0_6 || this.#settings.level < LEVEL_0_6 || this.isLevelHeld) return false
+    const wait = LEVEL_WAIT_MS[this.#handlers.commonLevel() >= LEVEL_0_6 ? 'known' : 'unknown']
+    return this.#resources.clock.now() < this.#startedAt + wait
+  }
+
   reviewLevel(): void {
     if (!this.isLevelHeld) this.raiseLevel()
   }
@@ -481,6 +493,8 @@ export class Groups {
     const ports: GroupPorts = {
       self: this.#settings.node,
       level: () => this.#level,
+      awaitsLevel: () => this.#awaitsLevel(),
+      shardCount: () => this.#shardMap?.shards.length ?? 0,
       snapshot: (group) => this.#resources.snapshots.newest(group),
       ...this.#resources,
       ...this.#handlers,

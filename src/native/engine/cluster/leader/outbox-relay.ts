@@ -12,6 +12,8 @@ import type { ReplyTarget } from '../stream/source.ts'
 export interface ShardSender {
   /** The number of this shard; {@link NO_SHARD} for the state of the meta group, which has no outbox. */
   readonly shard: number
+  /** The number of the shards that keys are hashed to. */
+  count(): number
   /** Sends a command to a shard's leader, on whichever node that is. */
   send(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void
   /** The range shard that has this key now, as far as this node knows. */

@@ -22,6 +22,7 @@ import { LeaseKeeper } from './leases.ts'
 import { OutboxRelay, type ShardSender } from './outbox-relay.ts'
 import { Planner } from './planner.ts'
 import { Subscriptions } from './subscriptions.ts'
+import { Trimmer } from './trimmer.ts'
 
 export interface LeaderTaskPorts extends LeaderPorts {
   readonly machine: Machine
@@ -44,6 +45,7 @@ export class LeaderTasks {
   readonly #candidates: Candidates
   readonly #ephemeralLeases: EphemeralLeases
   readonly #subscriptions: Subscriptions
+  readonly #trimmer: Trimmer
   readonly #planner: Planner
   readonly #outboxRelay: OutboxRelay
   readonly division: Division
@@ -73,6 +75,7 @@ export class LeaderTasks {
       barOf: (topic) => machine.view.migration.barOf('topic', topic),
       ...ports,
     })
+    this.#trimmer = new Trimmer(ports)
     this.#planner = new Planner({ schedules: () => machine.view.schedules, ...ports })
     this.#outboxRelay = new OutboxRelay({ outbox: () => machine.view.outbox, ...ports })
     this.division = new Division(ports)
@@ -121,6 +124,7 @@ export class LeaderTasks {
     this.#candidates.advance()
     this.#ephemeralLeases.advance()
     this.#subscriptions.advance()
+    this.#trimmer.advance()
     this.#planner.advance()
     this.#outboxRelay.advance()
     this.division.advance()
@@ -167,6 +171,7 @@ export class LeaderTasks {
     this.#candidates.stepDown()
     this.#ephemeralLeases.stepDown()
     this.#subscriptions.stepDown()
+    this.#trimmer.stepDown()
     this.#planner.stepDown()
     this.#outboxRelay.stepDown()
     this.division.stepDown()

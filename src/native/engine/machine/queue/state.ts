@@ -6,13 +6,14 @@ import { MAX_ATTEMPTS_HEADER } from '../../../../base/binary/headers.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import { maxAttemptsOf } from '../../../../contract/convention/attempts.ts'
 import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
+import { OMITTED } from '../../../../contract/convention/retention.ts'
 import type { QueueTraffic } from '../../../../contract/model/measures.ts'
 import { DEFAULT_QUEUE_RULES, FIRING_HEADER, type QueueRules } from '../../../../contract/model/rules.ts'
 import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { differing } from '../../../format/command/command.ts'
 import { headerIn, parentsIn } from '../../../format/command/flow-parent.ts'
-import { LEVEL_0_4, LEVEL_0_5, type Level } from '../../../format/command/level.ts'
+import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import { ANNOUNCED_RESULT_BYTES, DEATHS, QUEUE_SETTINGS } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { CalendarState, Correction } from '../table/calendar.ts'
@@ -507,7 +508,7 @@ export class QueueState implements QueueFacts {
     const { messages } = this
     for (let left = DUE_LIMIT; left > 0 && messages.dueHeap.dueAt <= time; left--) {
       const slot = messages.dueHeap.first()
-      if (messages.has(slot, FLAG.dead)) this.forget(slot, time)
+      if (messages.has(slot, FLAG.dead)) this.#outlive(slot, time)
       else if (messages.expires.get(slot) <= time) this.die(slot, 'expired', time)
       else this.#shift(slot, messages.dueOf(slot), 0)
     }
@@ -534,6 +535,15 @@ export class QueueState implements QueueFacts {
   #flagsOf({ due, isDated }: Pick<NewMessage, 'due' | 'isDated'>, time: LeaderMicros): number {
     if (due <= time) return 0
     return isDated === true && this.#context.level >= LEVEL_0_4 ? FLAG.delayed | FLAG.dated : FLAG.delayed
+  }
+
+  /** Deletes a dead letter whose time is over. From level 7 on, a queue without a `retention` keeps them all instead. */
+  #outlive(slot: number, time: LeaderMicros): void {
+    if (this.#context.level < LEVEL_0_6 || this.settings.deadKeepMs !== OMITTED.deadKeepMs) this.forget(slot, time)
+    else {
+      this.settings = { ...this.settings, deadKeepMs: Number.POSITIVE_INFINITY }
+      for (const dead of this.dead.slots()) this.#keepDead(dead)
+    }
   }
 
   #keepDead(slot: number): void {

@@ -15,6 +15,7 @@ import {
   LEVEL_0_3,
   LEVEL_0_4,
   LEVEL_0_5,
+  LEVEL_0_6,
   type Level,
 } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
@@ -98,6 +99,7 @@ const COMMANDS: readonly Row[] = [
   [[TOPIC_COMMAND.topicDelete, TOPIC_COMMAND.topicConfirm], LEVEL_0_1, inTable],
   [[TOPIC_COMMAND.groupKeep, TOPIC_COMMAND.groupDelete], LEVEL_0_2, inTable],
   [TOPIC_COMMAND.withdraw, LEVEL_0_4, inTable],
+  [[TOPIC_COMMAND.committed, TOPIC_COMMAND.trim], LEVEL_0_6, inTable],
 
   [LEASE_COMMAND.leaseRemaining, LEVEL_0_2, inTable],
   [Object.values(BINDING_COMMAND), LEVEL_0_3, inTable],

@@ -121,6 +121,8 @@ export interface LeaseView {
 }
 
 export interface TopicView {
+  /** The partitions that wait for the command `trim`: they have old records, or are empty and idle. */
+  readonly overdue: ReadonlySet<PartitionPlace>
   /**
    * Returns encoded records of a partition from `offset` on, up to a limit of bytes but at least one record; see
    * `native/format/command/topic.ts`. `next` is the offset after the last of them. An `offset` below the first kept record starts at
@@ -153,6 +155,11 @@ export interface TopicView {
   unfollow(follower: TopicFollower): void
   /** Returns, once, each follower whose partition has changed. */
   takeChanged(): readonly TopicFollower[]
+}
+
+export interface PartitionPlace {
+  readonly topic: string
+  readonly partition: number
 }
 
 /** The position of a reader in a partition. */

@@ -2,7 +2,9 @@
 
 import { assert, required } from '../../../../base/assert.ts'
 import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { keptFor } from '../../../../contract/convention/retention.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import { encodeGroupState, GROUP_KEEP_MS, type GroupState, PARTITIONS_LIMIT } from '../../../format/command/topic.ts'
 
 interface Share {
@@ -55,12 +57,17 @@ export class ConsumerGroup {
   }
 
   /** When the group will have had no member for as long as it keeps its offsets. */
-  get expiresAt(): LeaderMicros {
-    return this.size === 0 && this.seen > 0 ? this.seen + this.keepMs * 1000 : Number.POSITIVE_INFINITY
+  expiresAt(level: Level): LeaderMicros {
+    const keepMs = level < LEVEL_0_6 ? this.keepMs : keptFor('expires', this.keepMs)
+    return this.size === 0 && this.seen > 0 ? this.seen + keepMs * 1000 : Number.POSITIVE_INFINITY
   }
 
   get offsets(): readonly number[] {
-    return this.#shares.map(({ committed }) => Math.max(0, committed - 1))
+    return this.#shares.map((_, partition) => this.offsetOf(partition))
+  }
+
+  offsetOf(partition: number): number {
+    return Math.max(0, (this.#shares[partition]?.committed ?? 0) - 1)
   }
 
   get state(): GroupState {

@@ -57,8 +57,19 @@ export class ConsumerGroups {
     else if (task.kind === TOPIC_COMMAND.leave || task.kind === TOPIC_COMMAND.withdraw) this.#leaveGroup(task)
     else if (task.kind === TOPIC_COMMAND.groupKeep) this.#keep(task)
     else if (task.kind === TOPIC_COMMAND.groupDelete) this.#deleteGroup(task)
+    else if (task.kind === TOPIC_COMMAND.committed) this.#committed(task)
     else return false
     return true
+  }
+
+  #committed({ reader, end, outcome }: Task): void {
+    const lowest = new ByteWriter()
+    while (reader.at < end) {
+      const [groups, partition] = [this.#groupsOf(reader.text(KEY_LIMIT_BYTES)), reader.u32()]
+      lowest.u53(groups.reduce((least, group) => Math.min(least, group.offsetOf(partition)), Number.MAX_SAFE_INTEGER))
+    }
+    setOutcome(outcome, STATUS.ok)
+    outcome.extra = lowest.take(0)
   }
 
   #join({ reader, end, time, outcome, level }: Task): void {
@@ -68,7 +79,7 @@ export class ConsumerGroups {
     expectEnd(reader, end)
     if (partitions === 0 || partitions > PARTITIONS_LIMIT)
       throw malformed(`a topic must have 1 to ${PARTITIONS_LIMIT} partitions, got ${partitions}`)
-    this.#forgetExpired(key, time)
+    this.#forgetExpired(key, { time, level })
     const present = this.#groups.get(key)
     outcome.revision = present?.generation ?? 0
     outcome.status = STATUS.ok
@@ -118,7 +129,7 @@ export class ConsumerGroups {
     const isAllowed = group !== undefined && (group.has(lease) || (lease === 0 && level >= LEVEL_0_4))
     if (isAllowed) {
       group.keepMs = keepMs
-      this.#expires(group.expiresAt, { time, level })
+      this.#expires(group.expiresAt(level), { time, level })
     }
     setOutcome(outcome, isAllowed ? STATUS.ok : STATUS.fenced, group?.generation)
   }
@@ -149,20 +160,20 @@ export class ConsumerGroups {
   }
 
   /** Forgets groups that had no member for as long as they keep their offsets. Returns when the next one expires. */
-  sweep(time: LeaderMicros): LeaderMicros {
+  sweep({ time, level }: Moment): LeaderMicros {
     let next = Number.POSITIVE_INFINITY
     for (const group of this.#groups.values()) {
       if (group.size > 0 || group.seen === 0) group.seen = time
-      const { expiresAt } = group
+      const expiresAt = group.expiresAt(level)
       if (time >= expiresAt) this.#delete(group)
       else next = Math.min(next, expiresAt)
     }
     return next
   }
 
-  #forgetExpired(key: string, time: LeaderMicros): void {
+  #forgetExpired(key: string, { time, level }: Moment): void {
     const group = this.#groups.get(key)
-    if (group !== undefined && time >= group.expiresAt) this.#delete(group)
+    if (group !== undefined && time >= group.expiresAt(level)) this.#delete(group)
   }
 
   /** Checks or executes a `commit`. With `apply` it is executed whatever has changed since the check. */
@@ -311,7 +322,7 @@ export class ConsumerGroups {
     group.leave(lease, this.#services.revise(time), kept)
     if (level >= LEVEL_0_2) group.seen = time
     if (group.isBlank) this.#delete(group)
-    else this.#expires(group.expiresAt, { time, level })
+    else this.#expires(group.expiresAt(level), { time, level })
     this.#announce(group)
   }
 

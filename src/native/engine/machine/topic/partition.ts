@@ -2,10 +2,11 @@
 
 import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
+import { OMITTED } from '../../../../contract/convention/retention.ts'
 import type { TopicRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { LEVEL_0_3, type Level } from '../../../format/command/level.ts'
-import type { TopicView } from '../table/leader-view.ts'
+import type { PartitionPlace, TopicView } from '../table/leader-view.ts'
 import { RecordCompaction } from './record-compaction.ts'
 import { RecordLog } from './record-log.ts'
 
@@ -32,6 +33,7 @@ interface AdoptedRecord extends Origin {
 
 export class Partition {
   readonly log: RecordLog = new RecordLog()
+  readonly place: PartitionPlace
   /** The place in the table's plan for dropping old records; undefined if the partition has none to drop. */
   due: HeapEntry<Partition> | undefined
   /** Where and when the partition began. Undefined if an entry of level 1 or 2 began the partition, at offset 0. */
@@ -41,7 +43,8 @@ export class Partition {
   #settings: TopicRules
   #compaction: RecordCompaction | undefined
 
-  constructor(settings: TopicRules) {
+  constructor(settings: TopicRules, place: PartitionPlace) {
+    this.place = place
     this.#settings = settings
     if (settings.compact) this.#compaction = new RecordCompaction(this.log)
   }
@@ -100,9 +103,15 @@ export class Partition {
     return (Math.floor(until / grace) + 1) * grace
   }
 
-  /** Drops records that are too old, if that is due. */
-  advance(time: LeaderMicros): void {
-    if (this.dueAt <= time) this.dropBefore(this.log.offsetAt(Math.max(0, time - this.#settings.keepMs * 1000)))
+  /** Whether old records stay until each group has committed them, in entries from level 7 on. */
+  get awaitsGroups(): boolean {
+    return this.#settings.keepMs === OMITTED.keepMs
+  }
+
+  /** Drops the records before this offset that are too old, if that is due. */
+  advance(time: LeaderMicros, before: number = Number.POSITIVE_INFINITY): void {
+    if (this.dueAt > time) return
+    this.dropBefore(Math.min(before, this.log.offsetAt(Math.max(0, time - this.#settings.keepMs * 1000))))
   }
 
   /**

@@ -6,10 +6,11 @@ import { HEADERS_LIMIT_BYTES } from '../../../../base/binary/headers.ts'
 import { Heap } from '../../../../base/collection/heap.ts'
 import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import { OMITTED } from '../../../../contract/convention/retention.ts'
 import type { TopicRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { differing, expectEnd, STATUS } from '../../../format/command/command.ts'
-import { FIRST_LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_5, type Level } from '../../../format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_5, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import {
   decodeTopicSettings,
   encodeTopicSettings,
@@ -20,7 +21,7 @@ import {
   TOPIC_QUERY,
   TOPIC_SETTINGS,
 } from '../../../format/command/topic.ts'
-import type { KnownPosition, TopicFollower, TopicView } from '../table/leader-view.ts'
+import type { KnownPosition, PartitionPlace, TopicFollower, TopicView } from '../table/leader-view.ts'
 import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { beginAnswer, setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
@@ -66,9 +67,13 @@ interface Topic {
   used: LeaderMicros
 }
 
-/** The table of topics. Invariant: `#due` has each partition at its `dueAt` or earlier, unless that is Infinity. */
+/**
+ * The table of topics. Invariant: each partition with a finite `dueAt` is in `#due` at that time or earlier, or in
+ * `overdue`. Snapshots need not say in which, because the next entry moves it there again.
+ */
 export class TopicTable implements Table, TopicView {
   readonly type: number = TABLE.topic
+  readonly overdue: Set<PartitionPlace> = new Set()
   readonly #due: Heap<Partition> = new Heap()
   readonly #topics: Map<string, Topic> = new Map()
   readonly #names: SortedNames = new SortedNames()
@@ -115,6 +120,7 @@ export class TopicTable implements Table, TopicView {
     else if (task.kind === TOPIC_COMMAND.topicConfigure || task.kind === TOPIC_COMMAND.topicConfirm)
       this.#configure(task)
     else if (task.kind === TOPIC_COMMAND.topicDelete) this.#delete(task)
+    else if (task.kind === TOPIC_COMMAND.trim) this.#trim(task)
     else if (!this.#groups.run(task)) refuse(task)
     this.#awaitSweep(task)
   }
@@ -132,7 +138,7 @@ export class TopicTable implements Table, TopicView {
   change(name: string, number: number, task: Task, change: (partition: Partition) => void): void {
     checkPartition(number)
     const topic = this.#topic(name)
-    const partition = topic.partitions?.get(number) ?? this.#begin(topic, number)
+    const partition = topic.partitions?.get(number) ?? this.#begin(name, number)
     topic.used = task.time
     change(partition)
     this.#await(partition)
@@ -226,8 +232,9 @@ export class TopicTable implements Table, TopicView {
   advance(time: LeaderMicros, level: Level = FIRST_LEVEL): void {
     while (this.#due.lowest <= time) {
       const partition = required(this.#due.peek(), 'a partition that is due')
-      partition.advance(time)
-      this.#await(partition)
+      const waits = level >= LEVEL_0_6 && partition.awaitsGroups
+      if (!waits) partition.advance(time)
+      this.#await(partition, waits)
     }
     if (this.#sweepAt > 0 && time >= this.#sweepAt) this.#sweep(time, level)
   }
@@ -308,7 +315,7 @@ export class TopicTable implements Table, TopicView {
     if (step === 'apply') outcome.status = STATUS.ok
     if (outcome.status !== STATUS.ok || step === 'check') return
     const topic = this.#topic(name)
-    const partition = topic.partitions?.get(number) ?? this.#begin(topic, number)
+    const partition = topic.partitions?.get(number) ?? this.#begin(name, number)
     if (level >= LEVEL_0_2) {
       topic.used = time
       if (partition.log.next === 0) partition.begin({ offset: this.#beginning, time })
@@ -333,14 +340,33 @@ export class TopicTable implements Table, TopicView {
       outcome.revision = known?.isConfigured ? differing(known.settings, settings, TOPIC_SETTINGS) : 0
     const topic = this.#topic(name)
     if (level >= LEVEL_0_2) topic.used = time
-    if (kind === TOPIC_COMMAND.topicConfirm && topic.isConfigured) return
+    const isKept = kind === TOPIC_COMMAND.topicConfirm && topic.isConfigured
+    if (isKept && (level < LEVEL_0_6 || topic.settings.keepMs !== OMITTED.keepMs || settings.keepMs === OMITTED.keepMs))
+      return
     if (!topic.isConfigured) this.#announce(name, settings, time)
-    topic.settings = this.#shared(settings)
+    topic.settings = this.#shared(isKept ? { ...topic.settings, keepMs: settings.keepMs } : settings)
     topic.isConfigured = true
     for (const partition of topic.partitions?.values() ?? []) {
-      partition.configure(settings)
+      partition.configure(topic.settings)
       this.#await(partition)
     }
+  }
+
+  #trim({ reader, end, outcome, time }: Task): void {
+    while (reader.at < end) {
+      const [name, number, before] = [readName(reader), readPartition(reader), reader.u53()]
+      const topic = this.#topics.get(name)
+      const partition = topic?.partitions?.get(number)
+      if (topic?.partitions === undefined || partition === undefined) continue
+      if (partition.awaitsGroups) partition.advance(time, before)
+      this.#await(partition, partition.awaitsGroups && partition.dueAt <= time)
+      if (before < partition.log.next || !isIdle(topic, time)) continue
+      this.#beginning = Math.max(this.#beginning, partition.log.next)
+      partition.log.discard()
+      topic.partitions.delete(number)
+      if (topic.partitions.size === 0) this.#forget(name)
+    }
+    setOutcome(outcome, STATUS.ok)
   }
 
   #delete({ reader, end, outcome, time, level }: Task): void {
@@ -372,18 +398,24 @@ export class TopicTable implements Table, TopicView {
     for (const [name, topic] of this.#topics) {
       const partitions = [...(topic.partitions?.values() ?? [])]
       if (topic.used === 0) topic.used = time
-      if (time - topic.used < TOPIC_IDLE_MICROS || partitions.some(({ log }) => log.count > 0)) continue
+      if (!isIdle(topic, time)) continue
+      if (level >= LEVEL_0_6 && partitions.length > 0) {
+        // Only its partition can tell a group that records are lost. So `trim` forgets it, once no group is behind.
+        for (const { place } of partitions) this.overdue.add(place)
+        continue
+      }
       this.#beginning = Math.max(this.#beginning, ...partitions.map(({ log }) => log.next))
       this.#forget(name)
     }
-    const next = this.#groups.sweep(time)
+    const next = this.#groups.sweep({ time, level })
     this.#sweepAt = this.#topics.size + this.#groups.size > 0 ? time + SWEEP_MICROS : 0
     this.#sweepBy(next, { time, level })
   }
 
   #forget(name: string): void {
-    for (const { due, log } of this.#topics.get(name)?.partitions?.values() ?? []) {
+    for (const { due, log, place } of this.#topics.get(name)?.partitions?.values() ?? []) {
       if (due) this.#due.remove(due)
+      this.overdue.delete(place)
       log.discard()
     }
     this.#topics.delete(name)
@@ -449,13 +481,16 @@ export class TopicTable implements Table, TopicView {
     const topic = this.#topics.get(name)
     if (topic === undefined || topic.partitions?.has(number) === true)
       throw malformed('a snapshot must have each partition only once, and after its topic')
-    this.#loading = this.#begin(topic, number)
+    this.#loading = this.#begin(name, number)
     this.#loading.loadHead(section)
   }
 
   /** Plans when the partition next drops old records. */
-  #await(partition: Partition): void {
-    const { due, dueAt } = partition
+  #await(partition: Partition, isOverdue = false): void {
+    const { due, place } = partition
+    const dueAt = isOverdue ? Number.POSITIVE_INFINITY : partition.dueAt
+    if (isOverdue) this.overdue.add(place)
+    else this.overdue.delete(place)
     if (due?.priority === dueAt) return
     if (due !== undefined) this.#due.remove(due)
     partition.due = Number.isFinite(dueAt) ? this.#due.add(partition, dueAt) : undefined
@@ -479,12 +514,17 @@ export class TopicTable implements Table, TopicView {
     return topic
   }
 
-  #begin(topic: Topic, number: number): Partition {
-    const partition = new Partition(topic.settings)
+  #begin(name: string, number: number): Partition {
+    const topic = this.#topic(name)
+    const partition = new Partition(topic.settings, { topic: name, partition: number })
     topic.partitions ??= new Map()
     topic.partitions.set(number, partition)
     return partition
   }
+}
+
+function isIdle({ used, partitions }: Topic, time: LeaderMicros): boolean {
+  return time - used >= TOPIC_IDLE_MICROS && [...(partitions?.values() ?? [])].every(({ log }) => log.count === 0)
 }
 
 /**

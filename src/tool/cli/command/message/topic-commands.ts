@@ -4,6 +4,7 @@ import { type TopicBatch, type TopicRecord, type TroupeTopic, topicPattern } fro
 import { defined, invalidArgument, unknownName } from '../../../../base/argument.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { GroupOffsets, NamedTopic, Position } from '../../../../contract/contract.ts'
+import { OMITTED } from '../../../../contract/convention/retention.ts'
 import { matchesPattern, recordsBehind } from '../../../../contract/convention/topic.ts'
 import { offsetOf, topicNamed } from '../../../operation/dataset.ts'
 import { parseDuration, readTime } from '../../../operation/time-field.ts'
@@ -55,7 +56,7 @@ const publish = commandOf(PUBLISH_RECORD, ON_ANY_TOPIC, {
   ],
   notes: [
     `Prints partition and offset when a majority has the record on disk (or as the durability of the cluster says). An
-existing topic keeps its options; a new one has 8 partitions and keeps records for 7 days.`,
+existing topic keeps its options; a new one has 8 partitions and no retention.`,
   ],
   run: async ({ perform, line, terminal }) => {
     const published = await perform({ value: await givenValue(line, 1, terminal) })
@@ -219,6 +220,7 @@ function recordText({ topic, partition, offset, key, value }: TopicRecord<unknow
 function topicRow({ name, rules }: NamedTopic): readonly string[] {
   const limits = [
     ...(Number.isFinite(rules.keepMs) ? [elapsed(rules.keepMs)] : []),
+    ...(rules.keepMs === OMITTED.keepMs ? ['longer if uncommitted'] : []),
     ...(Number.isFinite(rules.keepCount) ? [`${rules.keepCount} records per partition`] : []),
     ...(Number.isFinite(rules.keepBytes) ? [`${rules.keepBytes} bytes per partition`] : []),
     ...(rules.compact ? ['the newest record of each key'] : []),

@@ -8,6 +8,7 @@ import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
 import type { BackupStatus } from '../../../../contract/model/backup.ts'
 import { recentLimits } from '../../../../telemetry/log/limits.ts'
 import { diagnose, needsAction, type Observation } from '../../../server/diagnosis/diagnosis.ts'
+import { findHeld } from '../../../server/diagnosis/held.ts'
 import type { Found } from '../../../server/diagnosis/problems.ts'
 import { slowNodesOf } from '../../../server/diagnosis/slow.ts'
 import { findInNamespaces, findRunProblems } from '../../../server/diagnosis/workflows.ts'
@@ -42,15 +43,16 @@ export const DOCTOR_COMMAND: Command = {
 versions, keys with too many calls, full queues, queues without workers, locks that are held for long, dead letters that
 fail again after a redrive, definitions of maps that hide keys, paused and stuck runs, and workflows that no program
 executes. It shows the age of the last automatic backup, and why backups fail. Each problem comes with a remedy.`,
-    'The exit code is 1 if something is wrong. It also lists the limits that were reached lately, which alone do not count.',
+    'The exit code is 1 if something is wrong. It also lists the limits that were reached lately, and the groups and dead letters that hold the disk, which alone do not count.',
   ],
   run: onCluster(async (client, line, terminal) => {
     const dial = (address: string): Promise<Client> => terminal.connect([address], clientOptions(line, terminal))
     const timeout = line.milliseconds('timeout') ?? TIMEOUT_MS
     const runs = findRuns(client, line, terminal, timeout).catch(() => undefined)
+    const held = findHeld(client, Date.now(), { timeout })
     const first = await observe(client, dial, timeout)
     const observation = { ...((await observeMajority(first, dial, timeout)) ?? first), runs: await runs }
-    const problems = diagnose(observation)
+    const problems = [...diagnose(observation), ...(await held)]
     const text = async (): Promise<readonly string[]> =>
       findings(observation, problems, await loadLayout(terminal.width))
     const exitCode = problems.some(needsAction) ? EXIT.failed : EXIT.done

@@ -7,7 +7,9 @@ import { messageOf } from '../../../../base/error.ts'
 import type { CallOptions, GroupLag, NamedQueueStats } from '../../../../contract/contract.ts'
 import type { Ability, EngineProfile } from '../../../../contract/convention/profile.ts'
 import { definitionOf } from '../../../operation/dataset.ts'
+import { needsAction } from '../../../server/diagnosis/diagnosis.ts'
 import { diagnoseEngine } from '../../../server/diagnosis/engine.ts'
+import { findHeld } from '../../../server/diagnosis/held.ts'
 import { counted, type Found } from '../../../server/diagnosis/problems.ts'
 import { findRunProblems } from '../../../server/diagnosis/workflows.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
@@ -80,9 +82,14 @@ export async function engineDoctor(on: OnEngine, line: CommandLine, terminal: Te
     check('runs of workflows', 'workflows', () => findRunProblems(client.workflows, call)),
   ])
   const problems = [...diagnoseEngine(health, { queues, locks, names, runs }), ...groupProblems(groups), ...failures]
+  problems.push(...(await findHeld(client, Date.now(), call)))
   const head = `engine ${engine.name}: checked ${checked.join(', ')}\n`
   const text = async () => [head, ...problemLines(problems, await loadLayout(terminal.width))]
-  return { json: { problems, nodes: [], checked }, text, exitCode: problems.length === 0 ? EXIT.done : EXIT.failed }
+  return {
+    json: { problems, nodes: [], checked },
+    text,
+    exitCode: problems.some(needsAction) ? EXIT.failed : EXIT.done,
+  }
 }
 
 function unchecked(what: string, why: string): Found {

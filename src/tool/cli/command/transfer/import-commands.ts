@@ -100,7 +100,7 @@ const importTopic: Command = {
   examples: [['troupe import topic orders < orders.jsonl', 'each line is {"value":…}, also with "key"']],
   notes: [
     `A line can also have "headers". Records with the same key keep their order. An existing topic keeps its options; a
-new one has 8 partitions and keeps records for 7 days.`,
+new one has 8 partitions and no retention.`,
     LINES_NOTE,
     CHECK_NOTE,
     VALUES_NOTE,

@@ -1,3 +1,5 @@
+import { TOPIC_COMMAND } from '../../../../../src/native/format/command/topic.ts'
+import { anonymousCommand } from '../../../../../src/native/format/command/command.ts'
 import { expect, test } from 'vitest'
 import { ByteReader } from '../../../../../src/base/binary/bytes.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
@@ -69,7 +71,15 @@ test('a subscription to a pattern reads all partitions of a forgotten topic that
   await world.time.advance(100)
   expect(read).toEqual([0])
   // Two days later the shard has forgotten the empty topic, and with it the number of its partitions.
-  world.machine(0).apply(new BatchWriter().finish((world.time.wallTime() + 2 * 86_400_000) * 1000, LEVEL), () => {})
+  const batch = new BatchWriter()
+  batch.add(
+    anonymousCommand(TOPIC_COMMAND.trim, (writer) => {
+      writer.text('rooms.1')
+      writer.u32(0)
+      writer.u53(1)
+    }),
+  )
+  world.machine(0).apply(batch.finish((world.time.wallTime() + 2 * 86_400_000) * 1000, LEVEL), () => {})
   await publish(3)
   await world.time.advance(100)
   expect(read).toEqual([0, 1, 2])

@@ -19,6 +19,7 @@ test('a move stops repeating its commands once it has seen how slowly the target
     machine: { view: { intervals: {} } } as Machine,
     shards: {
       shard: 1,
+      count: () => 1,
       rangeShardOf: () => undefined,
       send(_shard, _command, target, id) {
         sentAt.push(computer.now())

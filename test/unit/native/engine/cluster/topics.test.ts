@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { defineTopic } from '../../../../../src/api/message/topic.ts'
 import type { RecordBatch, SubscribeOptions } from '../../../../../src/contract/contract.ts'
 import type { CompleteDriver } from '../../../../../src/contract/middleware/complete.ts'
 import { TestCluster } from './cluster.ts'
@@ -31,6 +32,28 @@ async function read(
 }
 
 describe('a topic of a cluster', () => {
+  test.for([0, 1, 2, 3, -1, -2])(
+    'a program that omits the retention does not undo that of a program which starts %d ms before it',
+    async (lead) => {
+      const cluster = new TestCluster(['n1', 'n2', 'n3'])
+      const [service, script] = [cluster.application(true), cluster.application(true)]
+      await cluster.run(4000)
+      const record = { key: '', payload: bytes(''), headers: {} }
+      const starts = [
+        () => service.topics.publish(defineTopic('ledger', { retention: 1e10 }), record, {}),
+        () => script.topics.publish(defineTopic('ledger', { maxRecords: 9 }), record, {}),
+      ]
+      for (const start of lead < 0 ? starts.reverse() : starts) {
+        void start()
+        await cluster.run(Math.abs(lead))
+      }
+      await cluster.run(1000)
+      const topics = script.topicAdmin.topics({})
+      await cluster.run(1000)
+      expect((await topics)[0]?.rules).toMatchObject({ keepMs: 1e10 })
+    },
+  )
+
   test('a reader gets all records from the beginning, each key in order, and then new ones', async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const driver = cluster.application(true)

@@ -41,6 +41,7 @@ function relaying(lostReports = 0) {
     }),
     shards: {
       shard: 0,
+      count: () => 1,
       rangeShardOf: () => undefined,
       send: (_, command, target, id) => {
         underWay.push({ target, id })

@@ -41,7 +41,10 @@ testRuns(
     let moved = 0
     const property = fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), fc.boolean(), (steps, compact) => {
       const store = new MemoryCold()
-      const both = [new Partition({ ...RULES, compact }), new Partition({ ...RULES, compact })] as const
+      const both = [
+        new Partition({ ...RULES, compact }, { topic: 't', partition: 0 }),
+        new Partition({ ...RULES, compact }, { topic: 't', partition: 0 }),
+      ] as const
       const same = (ask: (partition: Partition) => unknown): void => expect(ask(both[1])).toEqual(ask(both[0]))
       let frozen = new Map(both.map((partition) => [partition, partition.log.freeze()]))
       const release = (): void => same((partition) => digestOf(frozen.get(partition) ?? partition.log.freeze()))
@@ -75,7 +78,7 @@ testRuns(
 
 test('a reader of a cold partition loads only a few segments at a time', () => {
   const store = new MemoryCold()
-  const { log } = new Partition({ ...RULES, compact: false })
+  const { log } = new Partition({ ...RULES, compact: false }, { topic: 't', partition: 0 })
   const content = new ByteWriter()
   for (const field of [0, 0, 60_000]) content.blob(new Uint8Array(field))
   for (let time = 0; time < 100; time++) log.append(time, content.bytes.subarray(0, content.length))
@@ -87,7 +90,7 @@ test('a reader of a cold partition loads only a few segments at a time', () => {
 
 test('the last segment of a partition leaves the memory only if it has got no record since the last search', () => {
   const store = new MemoryCold()
-  const partition = new Partition({ ...RULES, compact: false })
+  const partition = new Partition({ ...RULES, compact: false }, { topic: 't', partition: 0 })
   const moved = [1, 2, undefined].map((time) => {
     if (time !== undefined) publish(partition, time, 'key')
     return partition.log.evictLast(store) > 0

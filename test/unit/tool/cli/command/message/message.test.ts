@@ -404,7 +404,7 @@ describe('topics', () => {
     expect(await terminal.run('topic tail orders --from earliest --limit 2')).toBe(0)
     expect(terminal.out.map((line) => line.replace(/^\d/, 'p'))).toEqual(['p:0\tc\t{"id":7}', 'p:1\tc\ttwo'])
     await terminal.run('topics')
-    expect(terminal.out[0]).toMatch(/orders +8 +7 d$/)
+    expect(terminal.out[0]).toMatch(/orders +8 +7 d, longer if uncommitted$/)
   })
 
   test('`troupe topic tail` with a pattern prints the records of all matching topics, with the topic in each line', async () => {
