@@ -10,18 +10,18 @@ export const DAY = 86_400_000
 
 export interface Aging {
   /** Returns the program, which may be a new one after `age`. */
-  troupe(): Pick<Troupe, 'cluster' | 'queue' | 'topic'>
+  readonly troupe: () => Troupe
   /** Makes all records, groups and dead letters older. */
-  age(ms: number): Promise<unknown>
+  readonly age: (ms: number) => Promise<unknown>
   /** Waits until the engine has done what is due, and the condition holds. */
-  until(isSo: () => Promise<boolean>): Promise<unknown>
+  readonly until: (isSo: () => Promise<boolean>) => Promise<unknown>
 }
 
 export async function countOf(topic: Pick<TroupeTopic<unknown>, 'partitions'>): Promise<number> {
   return (await topic.partitions()).reduce((sum, { records }) => sum + records, 0)
 }
 
-export async function checkRetention({ troupe, age, until }: Aging): Promise<void> {
+export async function expectRetention({ troupe, age, until }: Aging): Promise<void> {
   const topic = (name: string, options = {}) => troupe().topic(defineTopic(name, { partitions: 1, ...options }))
   const queue = (name: string, options = {}) => troupe().queue(defineQueue(name, { maxAttempts: 1, ...options }))
   const counts = () => Promise.all(['held', 'free', 'week', 'year'].map((name) => countOf(topic(name))))
@@ -50,7 +50,7 @@ export async function checkRetention({ troupe, age, until }: Aging): Promise<voi
   }
 
   await age(40 * DAY)
-  await until(async () => `${await counts()} ${await dead()}` === '3,0,0,4 1,0,1')
+  await until(async () => [await counts(), await dead()].join(' ') === '3,0,0,4 1,0,1')
   expect((await topic('held').groups()).map(({ group }) => group).sort()).toEqual(['fast', 'slow'])
   const held = await findHeld(troupe(), Number.POSITIVE_INFINITY, {})
   expect(held.map(({ message }) => message)).toEqual([

@@ -4,10 +4,11 @@ import { type PostgresOptions, postgres } from '../../src/adapter/postgres/postg
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic, type TopicRecord, type TroupeTopic } from '../../src/api/message/topic.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
-import { checkRetention } from '../retention.ts'
+import { expectRetention } from '../retention.ts'
 import { skippedOn } from './conform.ts'
 
 let server: Postgres
@@ -175,7 +176,7 @@ describe.skipIf(Postgres.programs() === undefined)('topics in PostgreSQL (these 
         UPDATE aging.topic_groups SET expires_at = expires_at - ${ms},
           roster = regexp_replace(roster, '(?<="usedAt":)[0-9.]+', '1');
         UPDATE aging.partitions SET due_at = due_at - ${ms}`)
-    await checkRetention({ troupe: () => troupe, age: older, until })
+    await expectRetention({ troupe: () => troupe as Troupe, age: older, until })
   })
 
   test('the retention deletes records by their bytes and age, and follows a new definition', async () => {

@@ -3,9 +3,10 @@ import { type RedisOptions, redis } from '../../src/adapter/redis/redis.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
-import { checkRetention } from '../retention.ts'
+import { expectRetention } from '../retention.ts'
 import { AWAY, outlasting } from './denial.ts'
 import { ODD_PASSWORD, warning } from './hosted.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
@@ -73,7 +74,7 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
         end
       end`
     const age = async (ms: number) => expect(server.control('EVAL', older, '0', `${ms}`)).toBe('')
-    await checkRetention({ troupe: () => troupe, age, until })
+    await expectRetention({ troupe: () => troupe as Troupe, age, until })
   })
 
   test('a worker and a watch go on after Redis was killed and restarted, and nothing is lost', async () => {

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { gather } from '../../src/call/gather.ts'
 import { defineQueue, defineTopic, open } from '../../src/entry/index.ts'
-import { checkRetention, countOf, DAY } from '../retention.ts'
+import { countOf, DAY, expectRetention } from '../retention.ts'
 import { until } from './os-process.ts'
 import { unpackInto } from './released-archive.ts'
 
@@ -34,7 +34,7 @@ test('on a node, only a retention deletes uncommitted records, groups and dead l
     await troupe.close()
     troupe = await openAfter(ms)
   }
-  await checkRetention({ troupe: () => troupe, age, until })
+  await expectRetention({ troupe: () => troupe, age, until })
 })
 
 test('a node that starts long after version 0.5.0 has stopped deletes nothing by the defaults of that version', async () => {

@@ -48,7 +48,7 @@ export class DefinedTopics {
   #set({ name, rules }: NamedTopic, send: (values: Values) => Promise<TopicRow[]>): Promise<void> | undefined {
     if (!this.#known.isNew(name, rules)) return undefined
     const omitted = OPTIONAL.map((rule) => (rules.omitted?.includes(rule) === true ? 1 : 0))
-    return send([name, `${rulesText(rules).slice(0, -1)},${omitted}}`]).then(
+    return send([name, `${rulesText(rules).slice(0, -1)},${omitted.join()}}`]).then(
       ([before]) => warnOfChanges(`topic '${name}'`, before && rulesOf(before), rules),
       (error: unknown) => {
         this.forget(name)

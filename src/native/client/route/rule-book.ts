@@ -154,7 +154,7 @@ export class RuleBook<Given extends Rules> {
     const known = this.#known.get(name)
     if (known?.rules === rules) return known
     const body = this.#bodyOf(name, rules)
-    const signature = `${body} ${rules.omitted ?? ''}`
+    const signature = [body.join(), rules.omitted].join()
     const isSaid = known?.signature === signature || known?.earlier.has(signature) === true
     const given = { rules, body, signature, earlier: earlierOf(known) }
     const entry = known !== undefined && isSaid ? known : this.#begin(name, given, this.#kind.configure)

@@ -160,7 +160,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       scheduler: this.#containment,
       shards: {
         shard,
-        count: ports.shardCount,
+        count: () => ports.shardCount(),
         send: (to, command, target, id) => ports.sendToLeader(to, command, target, id),
         rangeShardOf: (map, key) => ports.rangeShardOf(map, key),
       },

@@ -2,12 +2,12 @@ import { expect, test } from 'vitest'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
 import { gather } from '../../../../../src/call/gather.ts'
-import { checkRetention, countOf, DAY } from '../../../../retention.ts'
+import { countOf, DAY, expectRetention } from '../../../../retention.ts'
 import { openWorld } from '../world.ts'
 
 test('on the memory driver, only a retention deletes uncommitted records, groups and dead letters', async () => {
   const { troupe, pass } = openWorld()
-  await checkRetention({ troupe: () => troupe, age: pass, until: async (isSo) => expect(await isSo()).toBe(true) })
+  await expectRetention({ troupe: () => troupe, age: pass, until: async (isSo) => expect(await isSo()).toBe(true) })
 })
 
 test('a topic stays compacted and keeps its old records when a definition omits `compact`', async () => {
