@@ -17,7 +17,7 @@ for (let process = 1; process <= 3; process++) {
     reports,
     'nightly',
     { cron: '0 3 * * *', timeZone: 'Europe/Berlin' },
-    { value: { kind: 'full' }, missed: 'latest' },
+    { value: { kind: 'full' } },
   )
 }
 const schedules = await troupe.schedules.list()

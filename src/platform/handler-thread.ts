@@ -5,6 +5,7 @@ import { performance } from 'node:perf_hooks'
 import { fileURLToPath } from 'node:url'
 import { parentPort, workerData } from 'node:worker_threads'
 import { idempotencyKeyOf } from '../api/message/effects.ts'
+import { lostResult } from '../api/message/lost-result.ts'
 import type { QueueMessage } from '../api/message/queue.ts'
 import type { Handler } from '../api/message/worker/handler.ts'
 import { invalidArgument } from '../base/argument.ts'
@@ -78,13 +79,13 @@ class HandlerHost {
   #returned(value: unknown): Outcome {
     const outcome = this.#exchange.returned(value)
     if (outcome.thrown === undefined) return outcome
-    const why = messageOf(this.#exchange.read(outcome))
+    const reason = this.#exchange.read(outcome)
     if (!this.#hasWarned)
-      process.emitWarning(`a handler in a thread returns undefined in place of its value: ${why}`, {
+      process.emitWarning(`a handler in a thread returns an error in place of its value: ${messageOf(reason)}`, {
         code: 'CONTENT_DROPPED',
       })
     this.#hasWarned = true
-    return this.#exchange.returned(undefined)
+    return { bytes: this.#exchange.values.encode(lostResult(reason)) }
   }
 
   #call<Answer>(attempt: AbortController, method: ContextCall['method'], value?: Uint8Array): Promise<Answer> {

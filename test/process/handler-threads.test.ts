@@ -38,6 +38,13 @@ test.each([
   expect(await queue.result(id, LONG_TIMEOUT)).toEqual([value, `jobs/heavy/${id}/a/b`])
 })
 
+test('a request gets what a thread returns, or the reason why that cannot be stored', async () => {
+  const queue = await queueOf()
+  queue.work(inThread(moduleOf('export default ({ value }) => value || (() => {})')))
+  expect(await queue.request(7, LONG_TIMEOUT)).toBe(7)
+  await expect(queue.request(0, LONG_TIMEOUT)).rejects.toMatchObject({ code: 'UNSERIALIZABLE' })
+})
+
 test('a handler in a thread slows its queue down, and loses no attempt', async () => {
   const queue = await queueOf({ maxAttempts: 1 })
   const troupe = new URL('../../bundle/index.js', import.meta.url)

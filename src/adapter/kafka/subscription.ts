@@ -3,7 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import type { DenialRetry } from '../../call/denial.ts'
 import type { Feed } from '../../call/feed.ts'
-import type { RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
+import type { CallOptions, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { batchLost } from '../../contract/errors.ts'
 import { topicDeleted } from '../shared/errors.ts'
 import type { OpenFeeds } from '../shared/feeds.ts'
@@ -149,24 +149,26 @@ export class KafkaSubscription {
     const behind = Number(cursor.end - next)
     const oldest = cursor.records[0] ?? last
     const source = this.#source
+    const commitBefore = async (offset: bigint, options: CallOptions): Promise<void> => {
+      options.signal?.throwIfAborted()
+      if (source.commit === undefined) return
+      const done = (): readonly ReadPlace[] => {
+        if (lost.signal.aborted) throw batchLost({ topic: name, partition })
+        return offset <= share.done ? [] : [{ topic, partition, offset: share.asked }]
+      }
+      // Do not ask for a lower offset than a commit that is under way, because Kafka would take the lower one.
+      if (offset > share.asked) share.asked = offset
+      await this.#parts.cluster.run(options, 'commit an offset', async (signal) => source.commit?.(done, signal))
+      if (offset > share.done) share.done = offset
+    }
     return {
       topic: name,
       partition,
       records: records.map((record) => this.#parts.format.fromKafka(record, name, partition)),
       lag: behind <= 0 ? { records: 0, ms: 0 } : { records: behind, ms: Math.max(0, Date.now() - (oldest?.time ?? 0)) },
       lost: lost.signal,
-      commit: async (options) => {
-        options.signal?.throwIfAborted()
-        if (source.commit === undefined) return
-        const done = (): readonly ReadPlace[] => {
-          if (lost.signal.aborted) throw batchLost({ topic: name, partition })
-          return next <= share.done ? [] : [{ topic, partition, offset: share.asked }]
-        }
-        // Do not ask for a lower offset than a commit that is under way, because Kafka would take the lower one.
-        if (next > share.asked) share.asked = next
-        await this.#parts.cluster.run(options, 'commit an offset', async (signal) => source.commit?.(done, signal))
-        if (next > share.done) share.done = next
-      },
+      commit: (options) => commitBefore(next, options),
+      commitBefore,
     }
   }
 }

@@ -1,6 +1,6 @@
 /** Checks the options that calls of handles have in common. */
 
-import { badArgument, inheriting, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, inheriting, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { type Duration, millisOf } from '../../base/duration.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
@@ -36,6 +36,15 @@ export function checkedCall<Options extends CallOptions<Duration>>(
   checkSignal(signal)
   signal?.throwIfAborted()
   return (timeout === given ? options : inheriting(options, { ...options, timeout })) as Checked<Options>
+}
+
+/** Refuses an undefined field in the selection of a call that removes or moves, because the call would take more. */
+export function refuseUndefined(call: string, selection: object, fields: readonly string[]): void {
+  const name = fields.find((each) => each in selection && Reflect.get(selection, each) === undefined)
+  if (name === undefined) return
+  throw invalidArgument(
+    `\`${name}\` of ${call} must not be undefined: give it a value, or leave it out if it should not limit the call`,
+  )
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {

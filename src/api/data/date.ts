@@ -1,16 +1,19 @@
 /** Checks the dates that applications pass. */
 
-import { checkTime } from '../../base/argument.ts'
+import { badArgument, checkTime } from '../../base/argument.ts'
+import type { TroupeError } from '../../base/error.ts'
 import type { WallMillis } from '../../base/time.ts'
-import type { Log } from '../../telemetry/log/log.ts'
+
+export function checkDate(name: string, value: WallMillis): void {
+  checkTime(name, value)
+  if (isInSeconds(value)) throw dateInSeconds(name, value)
+}
 
 /** As seconds, these are the years from 2001 to 2286. As milliseconds, they are in the first months of 1970. */
-const SECONDS = { from: 1e9, until: 1e10 }
+export function isInSeconds(date: WallMillis): boolean {
+  return date >= 1e9 && date < 1e10
+}
 
-/** Checks a date, and warns of one in seconds. */
-export function checkDate(name: string, value: WallMillis, log: Log | undefined): void {
-  checkTime(name, value)
-  if (value < SECONDS.from || value >= SECONDS.until) return
-  const message = `\`${name}\` is ${value}, which is a date in 1970. Dates are in milliseconds: multiply seconds by 1000`
-  log?.addOnce(name, { level: 'warn', module: 'program', code: 'DATE_IN_SECONDS', message })
+export function dateInSeconds(name: string, value: WallMillis): TroupeError {
+  return badArgument(name, 'a date in milliseconds', value, { remedy: 'multiply seconds by 1000' })
 }

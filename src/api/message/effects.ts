@@ -4,7 +4,7 @@
  */
 
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
-import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
+import { FLOW_HEADER, type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { renamed } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
@@ -35,6 +35,11 @@ export function checkEntry(map: Pick<MapDefinition<unknown>, 'kind' | 'name' | '
   checkKeyOf(map.name, key)
 }
 
+/** Whether somebody may wait for the result of a message: it is a request, a flow, or the child of one. */
+export function isAwaited(headers: Headers): boolean {
+  return (headers[REQUEST_HEADER] ?? headers[PARENT_HEADER] ?? headers[FLOW_HEADER]) !== undefined
+}
+
 /** One text for a map and a key. */
 export function entryName(map: string, key: string): string {
   return `${map}\0${key}`
@@ -62,10 +67,6 @@ export class EffectBuffer {
   /** The `entryName` of each changed key. */
   get changed(): readonly string[] {
     return [...this.#changes.keys()]
-  }
-
-  get hasResult(): boolean {
-    return this.#result !== undefined
   }
 
   get isEmpty(): boolean {
@@ -139,6 +140,7 @@ export class EffectBuffer {
   }
 
   #storable(queue: ValuesOption, value: unknown): Uint8Array {
+    if (value === undefined) return this.#codec.encode(value)
     if (isLostResult(value)) return this.#lost(value)
     try {
       return this.#codec.for(queue).lenient.encode(value)
@@ -164,11 +166,11 @@ export class EffectBuffer {
     return true
   }
 
-  /** Adds the result that a waiting flow or caller needs, or undefined if the handler has set none. */
-  addResult(headers: Readonly<Record<string, string>>): void {
+  /** Adds the result that a waiting flow or caller needs: that of `result`, or else what the handler has returned. */
+  addResult(queue: ValuesOption, headers: Headers, returned?: unknown): void {
     if (this.#hasResult) return
     this.#hasResult = true
-    const result = this.#result ?? { type: 'result', value: this.#codec.encode(undefined), keep: RESULT_KEEP_MS }
+    const result = this.#result ?? { type: 'result', value: this.#storable(queue, returned), keep: RESULT_KEEP_MS }
     const parent = headers[PARENT_HEADER]
     if (parent !== undefined) this.#add({ type: 'arrive', parent, value: result.value })
     const least = headers[REQUEST_HEADER] === undefined ? 0 : REQUESTED_KEEP_MS

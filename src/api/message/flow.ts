@@ -75,12 +75,12 @@ export function checkFlowName(name: string): void {
 }
 
 export class ChildList implements FlowChildren {
-  readonly #parts: Pick<MessageParts, 'codec' | 'clock' | 'log'>
+  readonly #parts: Pick<MessageParts, 'codec' | 'clock'>
   readonly #ttl: Duration | undefined
   readonly #children: Promise<OutgoingChild>[] = []
 
   /** @param ttl the time to live of the flow */
-  constructor(parts: Pick<MessageParts, 'codec' | 'clock' | 'log'>, ttl: Duration | undefined) {
+  constructor(parts: Pick<MessageParts, 'codec' | 'clock'>, ttl: Duration | undefined) {
     this.#parts = parts
     this.#ttl = ttl
   }
@@ -139,4 +139,14 @@ export function outcomeOf(end: EndOfChild | undefined, codec: Pick<ValueCodec, '
   if (end === undefined || end.state === 'removed') return { state: 'removed' }
   if (end.state === 'done') return { state: 'done', result: keptResult(codec.decode(end.result)) }
   return { ...end, lastError: decodeFailure(end.lastError) }
+}
+
+/** Returns the result of the child at this index, or throws why it has none. */
+export function resultOf(child: ChildOutcome, at: number): unknown {
+  if (child.state === 'done') return child.result
+  const isDead = child.state === 'dead'
+  throw new TroupeError(
+    isDead ? 'DEAD_LETTER' : 'NOT_FOUND',
+    `child ${at} of the flow has no result, because it ${isDead ? `is a dead letter (${child.death})` : 'was removed'}: call \`context.childOutcomes\` to go on without it`,
+  )
 }

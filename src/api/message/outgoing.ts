@@ -5,7 +5,6 @@ import {
   checkChoice,
   checkInteger,
   checkIntegerOrInfinity,
-  checkTime,
   invalidArgument,
   LONGEST_MS,
   refuseUnknownOptions,
@@ -102,15 +101,11 @@ export function outgoingRecord<Value, Input>(
   return whenValid({ schema, codec }, value, `the record for '${name}'`, record)
 }
 
-/** Checks `at`, and refuses a `ttl` or a `maxDelay` that ends before a message with these options is due. */
-export function checkDueInTime(
-  options: SendOptions,
-  { clock, log }: Pick<MessageParts, 'clock' | 'log'>,
-  what = '`ttl`',
-): void {
-  if (options.at !== undefined) checkDate('at', options.at, log)
+/** Refuses a `ttl` or a `maxDelay` that ends before a message with these options is due. */
+export function checkDueInTime(options: SendOptions, { clock }: Pick<MessageParts, 'clock'>, what = '`ttl`'): void {
   if (options.ttl === undefined && typeof options.deduplicate !== 'object') return
   const { ttl = Number.POSITIVE_INFINITY, delay = 0, at } = options
+  if (at !== undefined) checkDate('at', at)
   const ttlMs = checkedDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
   const wait = at === undefined ? checkedDuration('delay', delay, -LONGEST_MS) : at - clock.wallTime()
   const { maxDelay = wait } = deduplicationOf(options.deduplicate) ?? {}
@@ -186,7 +181,7 @@ function envelopeOf(options: SendOptions): Omit<OutgoingMessage, 'payload'> {
   if (at !== undefined && options.delay !== undefined) {
     throw invalidArgument('`delay` and `at` cannot be combined: leave one of them out')
   }
-  if (at !== undefined) checkTime('at', at)
+  if (at !== undefined) checkDate('at', at)
   const ttlMs = checkedDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
   checkInteger('priority', priority, 0, 9)
   const deduplication = deduplicationOf(options.deduplicate)

@@ -20,7 +20,6 @@ import type { WriteQueues } from '../data/map/write-queue.ts'
 import type { Activity } from './activity.ts'
 import type { Around } from './around.ts'
 import type { HistoryOption, HistoryTopics } from './history.ts'
-import type { ReturnedValues } from './returned-values.ts'
 import type { Solitude } from './solitude.ts'
 import type { WorkerProblems } from './worker-problems.ts'
 
@@ -81,7 +80,6 @@ export interface MessageParts extends TimePorts {
   readonly solitude: Solitude
   readonly around?: Around | undefined
   readonly histories: () => QueueHistories
-  readonly returned: ReturnedValues
   readonly trimmer: Pick<Trimmer, 'written'>
   readonly definitions?: Pick<Definitions, 'use'> | undefined
   /** The caches of maps, which must learn what handlers write. */

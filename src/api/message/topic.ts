@@ -218,7 +218,7 @@ export interface TopicBatch<Value> {
   readonly topic: string
   /** The number of the partition, from 0. */
   readonly partition: number
-  /** The records of the batch. Those that cannot be read are left out, so the list may be empty; see `onInvalid`. */
+  /** The records of the batch. Skipped ones are left out, so the list may be empty; see `onInvalid`. */
   readonly records: readonly TopicRecord<Value>[]
   /**
    * How many records lie between this batch and the end of the partition, and how long the oldest of them has waited at
@@ -260,9 +260,9 @@ export interface TopicSubscribeOptions {
   /** @deprecated Use `retention`. */
   readonly expires?: Millis
   /**
-   * Called for each record that is skipped, because it does not fit the schema or the schema itself has failed for 30
-   * s. If this function throws or rejects, the loop ends with that error. Without it, a warning reports skipped
-   * records.
+   * Skips each record that does not fit the schema, or for which the schema itself has failed for 30 s. If this
+   * function throws or rejects, the loop ends with that error. Without it, a group stops before such a record, and only
+   * that partition waits. A subscription without a group skips the record, and warns.
    */
   readonly onInvalid?: (error: unknown, record: UnreadRecord) => unknown
   /**

@@ -61,7 +61,6 @@ import { Histories } from '../message/queue/histories.ts'
 import { QueueHandle } from '../message/queue/queue-handle.ts'
 import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../message/queue.ts'
-import { ReturnedValues } from '../message/returned-values.ts'
 import { type ScheduleOptions, type ScheduleTime, setSchedule } from '../message/schedule/schedule.ts'
 import { Solitude } from '../message/solitude.ts'
 import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
@@ -197,7 +196,6 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       problems: new WorkerProblems(parts.clock),
       engineOfQueue: parts.driver.engineOfQueue,
       histories: lazy(() => new Histories(() => this.#parts, untraced)),
-      returned: new ReturnedValues(parts.log),
       log: parts.log,
       handling: parts.handling,
       contexts: parts.contexts ?? NO_CONTEXTS,

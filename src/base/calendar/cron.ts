@@ -12,6 +12,22 @@ const DAY_MICROS = DAY_SECONDS * SECOND_MICROS
 /** The number of cron expressions whose next times are cached. */
 const KNOWN_LIMIT = 4096
 
+/** The names that `Intl` accepts and IANA lacks: offsets, System V, and Java's abbreviations. `BST` is Bangladesh. */
+const FOREIGN_ZONE = /^(?:$|[+\-−]|SystemV\/|(?!CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|UTC|WET)[a-z]{3}$)/i
+const ZONE_RULE = "an IANA name such as 'Europe/Berlin'"
+
+/** Refuses a new rule that would fire at other times than its author meant. Stored rules skip this check. */
+export function checkedCron(cron: string, timeZone: string): { readonly cron: string; readonly timeZone: string } {
+  if (typeof cron !== 'string') throw badArgument('cron', "a string such as '0 3 * * *'", cron)
+  if (typeof timeZone !== 'string' || FOREIGN_ZONE.test(timeZone)) throw badArgument('timeZone', ZONE_RULE, timeZone)
+  // AWS requires a `?` for one of its two days. With seconds first, these fields are the hour and the month.
+  const fields = cron.trim().split(/\s+/)
+  if (fields.length !== 6 || (fields[2] !== '?' && fields[4] !== '?')) return { cron, timeZone }
+  throw badArgument('cron', 'five fields, or six with seconds first', cron, {
+    remedy: "leave out the year of AWS's form, and write its weekdays as names, because Sunday is 0 here",
+  })
+}
+
 interface KnownTimes {
   readonly after: number
   readonly times: readonly number[]
@@ -160,7 +176,7 @@ function checkTimeZone(timeZone: string): void {
   } catch (cause) {
     const near = nearestName(timeZone, Intl.supportedValuesOf('timeZone'))
     const remedy = near === undefined ? {} : { remedy: `did you mean '${near}'?` }
-    throw badArgument('timeZone', "an IANA name such as 'Europe/Berlin'", timeZone, { cause, ...remedy })
+    throw badArgument('timeZone', ZONE_RULE, timeZone, { cause, ...remedy })
   }
 }
 

@@ -118,6 +118,11 @@ export interface RecordBatch {
    * partition. Does nothing without a group.
    */
   commit(options: CallOptions): Promise<void>
+  /**
+   * Like `commit`, but only for the records before this offset, which is in the batch. Without this method, a group that
+   * stops at an invalid record reads the earlier records of its batch again.
+   */
+  commitBefore?(offset: bigint, options: CallOptions): Promise<void>
 }
 
 /**

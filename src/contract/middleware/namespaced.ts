@@ -142,6 +142,7 @@ function batchIn(batch: RecordBatch, names: Namespace): RecordBatch {
       return batch.lost
     },
     commit: (options) => batch.commit(options),
+    commitBefore: async (offset, options) => batch.commitBefore?.(offset, options),
   }
 }
 

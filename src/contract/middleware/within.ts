@@ -12,7 +12,7 @@ import { type Facet, failWith, type Method, methodOf, subjectOf, wrapDriver } fr
 const CHANGES: { readonly [Kind in keyof Results]?: readonly string[] } = {
   hold: ['release'],
   lease: ['set', 'end'],
-  batches: ['commit'],
+  batches: ['commit', 'commitBefore'],
   deliveries: ['acknowledge', 'commit', 'retry', 'reject', 'release', 'postpone', 'hold', 'extend', 'progress'],
 }
 

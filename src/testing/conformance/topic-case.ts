@@ -209,7 +209,13 @@ const GROUPS: readonly Case[] = topicCases({
     const first = scene.subscribe({ group: 'g' })
     await scene.read(first, 2)
     await first.return?.()
-    checkEqual(await scene.read(scene.subscribe({ group: 'g' }), 2), ['a', 'b'], 'records')
+    const second = scene.subscribe({ group: 'g' })
+    const batch = await scene.next(second)
+    checkEqual(texts(batch.records), ['a', 'b'], 'the records of the next member')
+    if (batch.commitBefore === undefined) return
+    await batch.commitBefore(batch.records[1]?.offset ?? 0n, {})
+    await second.return?.()
+    checkEqual(await scene.read(scene.subscribe({ group: 'g' }), 1), ['b'], 'after the commit of a part')
   },
   async 'three groups and two subscriptions without a group each get every record once'(context) {
     const scene = new TopicScene(context, { partitions: 3 })

@@ -102,18 +102,20 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
     const records = partition.read(place.next, this.options.batch)
     const next = (records.at(-1)?.offset ?? place.next - 1n) + 1n
     place.next = next
+    const commitBefore = async (offset: bigint, options: CallOptions): Promise<void> => {
+      options.signal?.throwIfAborted()
+      if (commit === undefined) return
+      if (lost.signal.aborted) throw batchLost({ topic: partition.topic, partition: partition.number })
+      commit(offset)
+    }
     return {
       topic: partition.topic,
       partition: partition.number,
       records,
       lag: partition.lag(next, this.#clock.wallTime()),
       lost: lost.signal,
-      commit: async (options: CallOptions): Promise<void> => {
-        options.signal?.throwIfAborted()
-        if (commit === undefined) return
-        if (lost.signal.aborted) throw batchLost({ topic: partition.topic, partition: partition.number })
-        commit(next)
-      },
+      commit: (options) => commitBefore(next, options),
+      commitBefore,
     }
   }
 }

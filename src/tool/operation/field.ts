@@ -64,6 +64,11 @@ export function text(help: string): Field<string> {
   return required(optionalText(help))
 }
 
+/** Refuses an empty text, which an unset variable of a shell gives. */
+export function filled(optional: Field<string | undefined>): Field<string | undefined> {
+  return field(optional, 'a text of at least 1 character', (given) => given || undefined)
+}
+
 export function textOrEmpty(help: string): Field<string> {
   return { ...optionalText(help), read: (given) => given.texts.at(-1) ?? '' }
 }

@@ -30,7 +30,7 @@ export const SET_SCHEDULE: Method<
   fields: {
     ...SCHEDULE_NAME,
     headers: HEADERS,
-    missed: optionalChoice('Send a message for missed times: skip (default), latest or all.', MISSED),
+    missed: optionalChoice('Send a message for missed times: latest (default), all or skip.', MISSED),
     overlap: optionalChoice('While the last message is not done: queue (default), ordered, skip or replace.', OVERLAPS),
     until: time('End the schedule at this time.'),
   },

@@ -113,10 +113,12 @@ class GroupSubscription {
     const { batch, lost, taken } = ready
     taken()
     const { topic, partition, records } = batch
-    const next = Number(records.at(-1)?.offset ?? -1n) + 1
+    const next = (records.at(-1)?.offset ?? -1n) + 1n
     // The member may own the partition again, after another one has handled this batch.
-    const commit = (): Promise<void> =>
-      lost.aborted ? Promise.reject(batchLost(batch)) : this.#member.commit(partition, next)
+    const commit = (offset: number): Promise<void> =>
+      lost.aborted ? Promise.reject(batchLost(batch)) : this.#member.commit(partition, offset)
+    const commitBefore = (offset: bigint, options: CallOptions): Promise<void> =>
+      this.#parts.calls.run(options, (end) => orAborted(commit(Number(offset)), end), LATE)
     return {
       topic,
       partition,
@@ -126,7 +128,8 @@ class GroupSubscription {
       get lag() {
         return batch.lag
       },
-      commit: (options: CallOptions) => this.#parts.calls.run(options, (end) => orAborted(commit(), end), LATE),
+      commit: (options) => commitBefore(next, options),
+      commitBefore,
     }
   }
 }

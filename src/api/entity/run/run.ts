@@ -1,6 +1,7 @@
 /** One run of a handler: its `self`, which collects all changes until the handler returns. */
 
 import { badArgument, invalidArgument, refuseUnknownOptions, unknownName } from '../../../base/argument.ts'
+import { checkedCron } from '../../../base/calendar/cron.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
@@ -347,12 +348,12 @@ export class EntityRun implements EntitySelf<unknown> {
     const given = [delay, at, cron].filter((time) => time !== undefined)
     if (given.length !== 1) throw invalidArgument('a timer needs exactly one of `delay`, `at` and `cron`')
     if (cron !== undefined) {
-      const first = this.#parts.nextTime({ cron, timeZone }, now)
+      const first = this.#parts.nextTime(checkedCron(cron, timeZone || 'UTC'), now)
       if (first === undefined) throw badArgument('cron', 'an expression with a time in the future', cron)
       return { at: first }
     }
     if (at !== undefined) {
-      checkDate('at', at, this.#parts.log)
+      checkDate('at', at)
       return { at }
     }
     return { delay: checkedDuration('delay', delay ?? 0) }

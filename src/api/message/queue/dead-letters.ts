@@ -13,8 +13,7 @@ import type { WallMillis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, DeathReason, InspectedMessage } from '../../../contract/contract.ts'
-import type { Log } from '../../../telemetry/log/log.ts'
-import { type Checked, callOf } from '../../data/call.ts'
+import { type Checked, callOf, refuseUndefined } from '../../data/call.ts'
 import { checkDate } from '../../data/date.ts'
 import { isPromise } from '../../data/waiting.ts'
 import { decodeFailure, type FailureRecord } from '../failure-record.ts'
@@ -23,7 +22,7 @@ import type { MessageParts } from '../parts.ts'
 import { type QueueRate, type RateLimit, rateOf } from '../queue.ts'
 import type { InspectedQueueMessage } from './inspected-message.ts'
 
-/** Options that select dead letters: those that match all given options. */
+/** Options that select dead letters: those that match all given options. An undefined option is refused. */
 export interface DeadLetterFilter {
   /** Only dead letters that died for this reason. */
   readonly reason?: DeathReason
@@ -85,6 +84,8 @@ export const DEAD_LETTER_OPTIONS: readonly string[] = [
   'dryRun',
   'onProgress',
 ]
+/** The options of `purge` and `redrive` that decide which messages change, and where they go. */
+const DEFINED = [...DEAD_LETTER_OPTIONS.filter((name) => name !== 'onProgress'), 'ids', 'to']
 export const REASONS: readonly DeathReason[] = ['attempts', 'rejected', 'expired', 'overflow', 'validation']
 /** The limits of one step, so that it takes little time and memory. */
 const MOST_CHANGED = 500
@@ -103,14 +104,16 @@ export interface SweepPorts {
   readonly change: (letters: readonly InspectedMessage[], options: CallOptions) => Promise<number>
 }
 
-export function checkDeadLetterOptions(options: DeadLetterOptions, log: Log | undefined): void {
+export function checkDeadLetterOptions(call: string, options: DeadLetterOptions): void {
+  refuseUndefined(call, options, DEFINED)
   const { reason, key, error, headers, diedAfter, diedBefore, filter, after, limit, dryRun, onProgress } = options
   if (reason !== undefined) checkChoice('reason', reason, REASONS)
   if (key !== undefined && typeof key !== 'string') throw badArgument('key', 'a string', key)
-  if (error !== undefined && typeof error !== 'string') throw badArgument('error', 'a string', error)
+  if (error !== undefined && (typeof error !== 'string' || error === ''))
+    throw badArgument('error', 'a string of at least 1 character', error)
   if (headers !== undefined) checkHeaders(headers)
-  if (diedAfter !== undefined) checkDate('diedAfter', diedAfter, log)
-  if (diedBefore !== undefined) checkDate('diedBefore', diedBefore, log)
+  if (diedAfter !== undefined) checkDate('diedAfter', diedAfter)
+  if (diedBefore !== undefined) checkDate('diedBefore', diedBefore)
   if (filter !== undefined) checkFunction('filter', filter)
   if (after !== undefined && typeof after !== 'string') throw badArgument('after', 'the id of a dead letter', after)
   if (limit !== undefined) checkIntegerOrInfinity('limit', limit, 0)

@@ -47,7 +47,7 @@ export function readHistory(parts: MessageParts, find: Find, given: HistoryOptio
     if (options[name] !== undefined && typeof options[name] !== 'string')
       throw badArgument(name, 'a string', options[name])
   }
-  for (const name of TIMES) if (options[name] !== undefined) checkDate(name, options[name], parts.log)
+  for (const name of TIMES) if (options[name] !== undefined) checkDate(name, options[name])
   if (state !== undefined) checkChoice('state', state, ['completed', 'dead'])
   if (headers !== undefined) checkHeaders(headers)
   if (filter !== undefined) checkFunction('filter', filter)

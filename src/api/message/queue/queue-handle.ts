@@ -55,6 +55,7 @@ import { afterwards, endOfCall, isPromise, within } from '../../data/waiting.ts'
 import { decodeFailure } from '../failure-record.ts'
 import { ChildList, checkFlowName, checkIfDead, type FlowChildren, type FlowOptions, outlined } from '../flow.ts'
 import type { FinishedMessage, HistoryOptions, QueueEvent, QueueEventOptions } from '../history.ts'
+import { noResult } from '../lost-result.ts'
 import { checkDeduplicated, checkDueInTime, outgoingMessage, SEND_OPTIONS } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueDefinition, SendOptions } from '../queue.ts'
@@ -228,7 +229,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   async result(id: MessageName, given: CallOptions<Duration> = NO_OPTIONS): Promise<Result | undefined> {
     const options = checkedCall('queue.result', given, CALL_OPTIONS)
     const known = await this.#idOf(id, options)
-    if (known === undefined) return undefined
+    if (known === undefined) throw noResult(this.name)
     const result = await awaitResult(this.#parts, this.name, known, options)
     return result === undefined ? undefined : this.#valid(known, result)
   }
@@ -364,7 +365,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     given: CallOptions<Duration> = NO_OPTIONS,
   ): Promise<boolean> {
     const options = checkedCall('queue.move', given, CALL_OPTIONS)
-    checkDate('at', to?.at, this.#parts.log)
+    checkDate('at', to?.at)
     const { messages } = this.#parts.driver
     return this.#onMessage(id, options, (known) => messages.move(this.name, known, { dueAt: to.at }, options))
   }
@@ -412,10 +413,12 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     return this.#parts.driver.queueAdmin.pause(this.name, false, options)
   }
 
-  async purge(what: 'waiting' | 'dead' | 'all' = 'waiting', given: DeadLetterOptions = NO_OPTIONS): Promise<number> {
+  async purge(...args: [what?: 'waiting' | 'dead' | 'all', given?: DeadLetterOptions]): Promise<number> {
+    // Only an omitted `what` has the default. An undefined one may stand for 'dead'.
+    const [what = 'waiting', given = NO_OPTIONS] = args
     const options = checkedCall('queue.purge', given, PURGE_OPTIONS)
-    checkChoice('what', what, ['waiting', 'dead', 'all'])
-    checkDeadLetterOptions(options, this.#parts.log)
+    checkChoice('what', args.length === 0 ? what : args[0], ['waiting', 'dead', 'all'])
+    checkDeadLetterOptions('queue.purge', options)
     const selecting = DEAD_LETTER_OPTIONS.filter((name) => Reflect.get(options, name) !== undefined)
     const { queueAdmin, name } = this.#parts.driver
     if (what === 'dead' && selecting.length > 0) return this.#forget(options)
@@ -444,7 +447,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
 
   async redrive(given: RedriveOptions = NO_OPTIONS): Promise<number> {
     const options = checkedCall('queue.redrive', given, REDRIVE_OPTIONS)
-    checkDeadLetterOptions(options, this.#parts.log)
+    checkDeadLetterOptions('queue.redrive', options)
     const { ids, to, ...selection } = options
     if (ids !== undefined) return this.#redriveIds(ids, options)
     if (to === undefined) {

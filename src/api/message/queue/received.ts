@@ -1,7 +1,6 @@
 /** A message that the application settles itself, with the time limit of its attempt. */
 
 import { checkFunction } from '../../../base/argument.ts'
-import { PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
@@ -11,7 +10,7 @@ import type { CallOptions, Delivery } from '../../../contract/contract.ts'
 import { committing } from '../../data/cache/followed-driver.ts'
 import { CALL_OPTIONS, callOf, checkedCall, NO_OPTIONS } from '../../data/call.ts'
 import { afterwards, isPromise } from '../../data/waiting.ts'
-import { EffectBuffer } from '../effects.ts'
+import { EffectBuffer, isAwaited } from '../effects.ts'
 import { encodeFailure } from '../failure-record.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueDefinition, QueueMessage } from '../queue.ts'
@@ -72,11 +71,11 @@ export function receivedMessage<Value>(
       const options = checkedCall('message.acknowledge', given, ACKNOWLEDGE_OPTIONS)
       const effects =
         options.effects === undefined ? undefined : publicCall(collect, 'application')(options.effects, parts)
-      if (effects?.isEmpty === false)
-        return settle(options, () => commitAll(effects, message, delivered, { parts, options }))
-      return settle(options, () =>
-        acknowledge(message, delivered, parts, 'effects' in options ? callOf(options) : options),
-      )
+      if (effects?.isEmpty === false || (isAwaited(message.headers) && delivered.commit !== undefined))
+        return settle(options, () =>
+          commitAll(effects ?? new EffectBuffer(parts), message, delivered, { parts, options }),
+        )
+      return settle(options, () => delivered.acknowledge('effects' in options ? callOf(options) : options))
     },
     retry: async (error: unknown, given: CallOptions<Duration> & { readonly delay?: Duration } = NO_OPTIONS) => {
       const options = checkedCall('message.retry', given, RETRY_OPTIONS)
@@ -171,22 +170,6 @@ class LimitedAttempt {
   }
 }
 
-/** Acknowledges a message. A flow or a caller that waits for it gets undefined as its result. */
-function acknowledge(
-  { headers }: Pick<ReceivedMessage<unknown>, 'headers'>,
-  delivered: Delivery,
-  parts: MessageParts,
-  options: CallOptions,
-): Promise<void> {
-  const parent = headers[PARENT_HEADER]
-  if (parent !== undefined)
-    return commit(delivered, [{ type: 'arrive', parent, value: parts.codec.encode(undefined) }], options)
-  if (headers[REQUEST_HEADER] === undefined || delivered.commit === undefined) return delivered.acknowledge(options)
-  const effects = new EffectBuffer(parts)
-  effects.addResult(headers)
-  return effects.all().then((all) => commit(delivered, all, options))
-}
-
 function collect(add: NonNullable<AcknowledgeOptions['effects']>, parts: ReceivedParts): EffectBuffer {
   checkFunction('effects', add)
   const effects = new EffectBuffer(parts)
@@ -207,7 +190,7 @@ async function commitAll(
   delivered: Delivery,
   { parts, options }: { readonly parts: MessageParts; readonly options: CallOptions },
 ): Promise<void> {
-  if (headers[PARENT_HEADER] !== undefined || headers[REQUEST_HEADER] !== undefined) effects.addResult(headers)
+  if (isAwaited(headers)) effects.addResult({}, headers)
   const checked = { promised: effects.all(), what: 'the schema of what was emitted' }
   await afterwards(checked, callOf(options), parts, (all, left) =>
     committing(parts.caches, all, () => commit(delivered, tracedEffects(parts.tracer, all), left)),

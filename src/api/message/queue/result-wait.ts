@@ -3,7 +3,7 @@
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import type { CallOptions, QueueStats } from '../../../contract/contract.ts'
-import { keptResult } from '../lost-result.ts'
+import { keptResult, noResult } from '../lost-result.ts'
 import type { MessageParts } from '../parts.ts'
 
 /** The part of the timeout after which the call looks at the queue. So the look never delays the error. */
@@ -24,9 +24,8 @@ export async function awaitResult(
   const timer = scheduler.at(clock.now() + timeout * LOOK_AFTER, () => void look().catch(() => undefined))
   try {
     const stored = await driver.flows.result(queue, id, options)
-    const result = stored && parts.codec.decode(stored)
-    if (result === undefined) parts.returned.missed(queue)
-    return keptResult(result)
+    if (stored === undefined) throw noResult(queue)
+    return keptResult(parts.codec.decode(stored))
   } catch (error) {
     if (obstacle === undefined || !isTroupeError(error, 'TIMEOUT')) throw error
     const { details, outcome } = error

@@ -153,10 +153,10 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    */
   request(value: Input, options?: SendOptions): Promise<Result>
   /**
-   * Waits until a message is done, and resolves with its result. The call resolves with undefined if the handler left
-   * no result, or if the message is not known any more. Fails with `DEAD_LETTER` when the message becomes a dead
-   * letter, with `NOT_FOUND` when it is removed (and for an hour afterwards), with `UNSERIALIZABLE` or `TOO_LARGE`
-   * when its result could not be stored, and with `TIMEOUT` when it is not done in time.
+   * Waits until a message is done, and resolves with its result. A message from `send` has a result only if its
+   * handler calls `context.result`. Fails with `NOT_FOUND` if there is none, if it has expired, or if the message was
+   * removed; with `DEAD_LETTER` when the message becomes a dead letter; with `UNSERIALIZABLE` or `TOO_LARGE` when its
+   * result could not be stored; and with `TIMEOUT` when it is not done in time.
    */
   result(id: MessageName, options?: CallOptions<Duration>): Promise<Result | undefined>
   /**

@@ -55,8 +55,8 @@ export async function backfill(
   refuseUnknownOptions('the range of a backfill', range, RANGE_OPTIONS)
   const now = parts.clock.wallTime()
   const { from, until = now } = range
-  checkDate('from', from, parts.log)
-  checkDate('until', until, parts.log)
+  checkDate('from', from)
+  checkDate('until', until)
   const last = Math.min(until, now)
   if (from > last)
     throw invalidArgument(`\`from\` must not be after \`until\` or in the future, got ${from}, which is after ${last}`)

@@ -1,11 +1,12 @@
 /** Computes the next times of schedules, which exist or are about to be set. */
 
-import { checkInteger, checkTime, refuseUnknownOptions } from '../../../base/argument.ts'
+import { checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
 import { CronTimes } from '../../../base/calendar/cron.ts'
 import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ScheduleStatus } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
+import { checkDate } from '../../data/date.ts'
 import type { MessageParts } from '../parts.ts'
 import { timesOf } from './firing-times.ts'
 import { checkNames, ruleOf, type ScheduleTime } from './schedule.ts'
@@ -29,8 +30,8 @@ export function firingsOf(time: ScheduleTime, options: NextFiringsOptions, now: 
   refuseUnknownOptions('nextFirings', options, OPTIONS)
   const { after = now, until = Number.POSITIVE_INFINITY } = options
   const count = countOf(options)
-  checkTime('after', after)
-  if (until !== Number.POSITIVE_INFINITY) checkTime('until', until)
+  checkDate('after', after)
+  if (until !== Number.POSITIVE_INFINITY) checkDate('until', until)
   const rule = ruleOf(time)
   if ('cron' in rule) new CronTimes().check(rule.cron, rule.timeZone)
   return timesOf(rule, after, count).filter((at) => at <= until)

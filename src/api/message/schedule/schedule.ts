@@ -1,7 +1,8 @@
 /** Sets, pauses, lists and deletes schedules. */
 
-import { badArgument, checkChoice, checkTime, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { badArgument, checkChoice, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import { calendarText } from '../../../base/calendar/calendar.ts'
+import { checkedCron } from '../../../base/calendar/cron.ts'
 import { checkedDuration, type Duration, millisOf } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ScheduleRule, ScheduleStatus } from '../../../contract/contract.ts'
@@ -69,9 +70,9 @@ export interface ScheduleOptions<Input> extends CallOptions<Duration> {
   /** Strings that travel with each message. */
   readonly headers?: Readonly<Record<string, string>>
   /**
-   * Which times still get a message if they pass while the schedule is paused or no leader runs. `'skip'` (the
-   * default): the latest, if it passed without a leader and at most ten minutes ago. `'latest'`: the latest. `'all'`:
-   * each of the latest 64.
+   * Which times still get a message if they pass while the schedule is paused or no leader runs. `'latest'` (the
+   * default): the latest. `'all'`: each of the latest 64. `'skip'`: the latest, if it passed without a leader and at
+   * most ten minutes ago.
    */
   readonly missed?: 'skip' | 'latest' | 'all'
   /**
@@ -114,14 +115,13 @@ export async function setSchedule<Value, Input>(
   options: ScheduleOptions<Input>,
 ): Promise<void> {
   const checked = checkedCall('troupe.schedule', options, OPTIONS)
-  const { value, headers: given, missed = 'skip', overlap = 'queue', until, ...call } = checked
+  const { value, headers: given, missed = 'latest', overlap = 'queue', until, ...call } = checked
   checkId(id)
   const headers = ownHeaders(given)
   checkChoice('missed', missed, MISSED)
   checkChoice('overlap', overlap, OVERLAPS)
-  if (until !== undefined) checkTime('until', until)
+  if (until !== undefined) checkDate('until', until)
   const rule = ruleOf(time)
-  if ('from' in rule && rule.from !== undefined) checkDate('from', rule.from, parts.log)
   const { name, rules, schema } = definition
   const { schedules } = parts.driver
   const codec = parts.codec.for(definition)
@@ -191,17 +191,16 @@ export function ruleOf(time: ScheduleTime): ScheduleRule['rule'] {
     throw invalidArgument(`the time of a schedule must have exactly one of cron, every and at, got ${given}`)
   }
   if ('cron' in time) {
-    if (typeof time.cron !== 'string') throw badArgument('cron', "a string such as '0 3 * * *'", time.cron)
     const { cron, timeZone = 'UTC' } = time
-    return { cron, timeZone: checkedZone(timeZone) }
+    return checkedCron(cron, timeZone)
   }
   if ('every' in time) {
     const every = checkedDuration('every', time.every, 1, LONGEST_INTERVAL_MS)
     if (time.from === undefined) return { every }
-    checkTime('from', time.from)
+    checkDate('from', time.from)
     return { every, from: time.from }
   }
-  checkTime('at', time.at)
+  checkDate('at', time.at)
   return time
 }
 
@@ -212,12 +211,7 @@ function isCalendar(time: ScheduleTime): time is CalendarTime {
 /** Turns a calendar into the text in which a driver gets it. */
 function calendarRule({ every, on = [], at, from, timeZone = 'UTC' }: CalendarTime): ScheduleRule['rule'] {
   const cron = calendarText({ every, on: [on].flat().map(String), at: [at].flat().map(String), from })
-  return { cron, timeZone: checkedZone(timeZone) }
-}
-
-function checkedZone(timeZone: string): string {
-  if (typeof timeZone === 'string' && timeZone !== '') return timeZone
-  throw badArgument('timeZone', "an IANA name such as 'Europe/Berlin'", timeZone)
+  return checkedCron(cron, timeZone)
 }
 
 /** Checks the queue and the id by which a caller names a schedule. */

@@ -7,10 +7,12 @@ import type { CallOptions, RecordBatch } from '../../../contract/contract.ts'
 import { batchLost } from '../../../contract/errors.ts'
 import type { MessageParts } from '../parts.ts'
 
+export type Committable = Pick<RecordBatch, 'topic' | 'partition' | 'lost' | 'commit'>
+
 /** Tries until the commit is stored. Rejects with `FENCED` if the member loses the partition first. */
 export async function commitThroughOutages(
   parts: MessageParts,
-  batch: RecordBatch,
+  batch: Committable,
   options: CallOptions,
 ): Promise<void> {
   let outcome: Outcome = 'failed'

@@ -5,6 +5,7 @@ import { waitAtMost } from '../../data/waiting.ts'
 import type { MessageParts, Working } from '../parts.ts'
 import type { TopicBatch } from '../topic.ts'
 import { FirstBatches } from './first-batches.ts'
+import { StoppedPartitions } from './stopped-partitions.ts'
 
 type Next<Value> = IteratorResult<TopicBatch<Value>>
 
@@ -18,17 +19,25 @@ export class GroupLoop<Value> implements AsyncIterator<TopicBatch<Value>>, Worki
   /** The batch on which the application works, until it commits that batch or asks for the next one. */
   #present: TopicBatch<Value> | undefined
   readonly #first: FirstBatches
+  readonly #stops: StoppedPartitions
+  /** Whether the member must join its group again, so that dropped batches come again. */
+  #isStale = false
   #finished: (() => void) | undefined
 
   constructor(
     parts: MessageParts,
     group: string,
-    subscribe: (draining: AbortSignal) => AsyncIterable<TopicBatch<Value>>,
+    subscribe: (draining: AbortSignal, stops: StoppedPartitions) => AsyncIterable<TopicBatch<Value>>,
     signal?: AbortSignal,
   ) {
     this.#parts = parts
     this.#first = new FirstBatches(parts, group, [this.#stopping.signal, signal])
-    this.#join = () => subscribe(this.#draining.signal)[Symbol.asyncIterator]()
+    this.#stops = new StoppedPartitions(parts, group, () => {
+      this.#isStale = true
+      // End the wait for a batch. A batch on which the application works keeps its partition.
+      if (this.#present === undefined) this.#batches.return?.().catch(() => undefined)
+    })
+    this.#join = () => subscribe(this.#draining.signal, this.#stops)[Symbol.asyncIterator]()
     this.#batches = this.#join()
   }
 
@@ -38,10 +47,12 @@ export class GroupLoop<Value> implements AsyncIterator<TopicBatch<Value>>, Worki
     this.#parts.workers.add(this)
     try {
       while (!this.#draining.signal.aborted) {
+        if (this.#isStale) await this.#joinAgain()
         const { resumesAt } = this.#first
         const next = await (resumesAt === undefined ? this.#batches.next() : this.#nextBefore(resumesAt))
-        if (next === undefined) continue
+        if (next === undefined || this.#isStale) continue
         if (next.done === true) return next
+        if (next.value.records.length === 0 && this.#stops.has(next.value.partition)) continue
         this.#follow(next.value)
         const admitted = this.#first.admit(next.value)
         if (admitted === true || (await admitted)) return next
@@ -91,9 +102,14 @@ export class GroupLoop<Value> implements AsyncIterator<TopicBatch<Value>>, Worki
       if (next !== undefined) return next
     }
     this.#first.resume(end)
-    await this.#batches.return?.()
-    if (!this.#stopping.signal.aborted) this.#batches = this.#join()
+    await this.#joinAgain()
     return undefined
+  }
+
+  async #joinAgain(): Promise<void> {
+    await this.#batches.return?.()
+    this.#isStale = false
+    if (!this.#stopping.signal.aborted) this.#batches = this.#join()
   }
 
   #stop(): void {

@@ -1,4 +1,4 @@
-/** Decodes and validates the records of a topic, and skips those that cannot be read. */
+/** Decodes and validates the records of a topic, and skips those that cannot be read, or stops before them. */
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { isTroupeError } from '../../../base/error.ts'
@@ -10,6 +10,7 @@ import { type StandardSchema, validate } from '../../data/schema.ts'
 import { endOfCall, isPromise, within } from '../../data/waiting.ts'
 import type { MessageParts } from '../parts.ts'
 import type { TopicRecord, TopicSubscribeOptions } from '../topic.ts'
+import type { Refusal, StoppedPartitions } from './stopped-partitions.ts'
 
 /** How long a schema that throws is tried again, since it may depend on a service that is out of reach. */
 const SCHEMA_RETRY_MS: Millis = 30_000
@@ -19,7 +20,7 @@ const WARNING_MS: Millis = 10_000
 
 type ReaderOptions = Pick<TopicSubscribeOptions, 'signal' | 'group' | 'onInvalid' | 'onSkipped'>
 
-type Read<Value> = TopicRecord<Value> | undefined
+type Read<Value> = TopicRecord<Value> | Refusal | undefined
 
 interface Readable<Value> {
   readonly name: string
@@ -75,10 +76,14 @@ export class RecordReader<Value> {
   }
 
   /** Returns the records that can be read; a promise only if a schema or a report of skipped records takes time. */
-  read(batch: RecordBatch): readonly TopicRecord<Value>[] | Promise<readonly TopicRecord<Value>[]> {
+  read(
+    batch: RecordBatch,
+    stops?: StoppedPartitions,
+  ): readonly TopicRecord<Value>[] | Promise<readonly TopicRecord<Value>[]> {
     const telling = this.#telling
     this.#telling = undefined
-    if (telling !== undefined) return telling.then(() => this.read(batch))
+    if (telling !== undefined) return telling.then(() => this.read(batch, stops))
+    if (stops?.blocks(batch) === true) return []
     const { records } = batch
     const read: (Read<Value> | Promise<Read<Value>>)[] = []
     let isAsync = false
@@ -88,8 +93,8 @@ export class RecordReader<Value> {
       read.push(result)
     }
     return isAsync
-      ? Promise.all(read.map((result) => Promise.resolve(result))).then(present)
-      : present(read as Read<Value>[])
+      ? Promise.all(read.map((result) => Promise.resolve(result))).then((all) => present(all, batch, stops))
+      : (read as TopicRecord<Value>[])
   }
 
   #readOne(record: ReadRecord): Read<Value> | Promise<Read<Value>> {
@@ -140,8 +145,19 @@ export class RecordReader<Value> {
         error = next
       }
     }
+    const { group, onInvalid } = this.#options
+    if (group !== undefined && onInvalid === undefined) return { record, error, isReadable: () => this.#fits(record) }
     await this.#skip(record, error)
     return undefined
+  }
+
+  async #fits(record: ReadRecord): Promise<boolean> {
+    try {
+      await this.#wait(Promise.resolve(this.#valueOf(record)))
+      return true
+    } catch {
+      return false
+    }
   }
 
   async #skip(record: ReadRecord, error: unknown): Promise<void> {
@@ -167,8 +183,21 @@ export class RecordReader<Value> {
   }
 }
 
-function present<Value>(records: readonly Read<Value>[]): readonly TopicRecord<Value>[] {
-  return records.filter((record) => record !== undefined)
+/** Returns the records before the first refusal, and stops the partition there. */
+function present<Value>(
+  all: readonly Read<Value>[],
+  batch: RecordBatch,
+  stops?: StoppedPartitions,
+): TopicRecord<Value>[] {
+  const records: TopicRecord<Value>[] = []
+  for (const read of all) {
+    if (read !== undefined && 'isReadable' in read) {
+      stops?.add(batch, read)
+      break
+    }
+    if (read !== undefined) records.push(read)
+  }
+  return records
 }
 
 /**

@@ -58,6 +58,7 @@ import { commitThroughOutages } from './batch-commit.ts'
 import { GroupLoop } from './group-loop.ts'
 import { endingAtLoss } from './lost-records.ts'
 import { RecordReader } from './record-reader.ts'
+import type { StoppedPartitions } from './stopped-partitions.ts'
 import { openTable } from './table-view.ts'
 
 const WORDS: Words<Published> = { noun: 'records', verb: 'publish', participle: 'published', item: 'offset' }
@@ -162,15 +163,18 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     const { ending } = this.#parts
     // With the Troupe's own signal, a member would cut off its drain.
     if (options.group !== undefined && options.signal === ending && !ending.aborted) delete subscribe.signal
-    const read = (more?: { readonly draining: AbortSignal }): AsyncIterable<TopicBatch<Value>> =>
+    const read = (
+      more?: { readonly draining: AbortSignal },
+      stops?: StoppedPartitions,
+    ): AsyncIterable<TopicBatch<Value>> =>
       mapStream(
         () => this.#subscribe({ ...subscribe, ...more, batch, onSkipped: reader.noteSkipped }, onSkipped !== undefined),
-        (records) => batchOf(this.#parts, records, reader.read(records)),
+        (records) => batchOf(this.#parts, records, reader.read(records, stops), stops),
         orderlyEnd(ending),
       )
     const { group = '' } = options
     const join = (): GroupLoop<Value> =>
-      new GroupLoop(this.#parts, group, (draining) => read({ draining }), options.signal)
+      new GroupLoop(this.#parts, group, (draining, stops) => read({ draining }, stops), options.signal)
     const batches = options.group === undefined ? read() : { [Symbol.asyncIterator]: join }
     const { hotReload } = this.#parts
     const name = `group ${options.group} ${this.#definition.name}` as const
@@ -265,7 +269,7 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     if (position === 'earliest' || position === 'latest') return
     if (typeof position === 'object' && position !== null) {
       if ('time' in position) {
-        checkDate('time', position.time, this.#parts.log)
+        checkDate('time', position.time)
         return
       }
       if (position.offsets instanceof Map) {
@@ -302,8 +306,10 @@ function batchOf<Value>(
   parts: MessageParts,
   batch: RecordBatch,
   records: readonly TopicRecord<Value>[] | Promise<readonly TopicRecord<Value>[]>,
+  stops: StoppedPartitions | undefined,
 ): TopicBatch<Value> | Promise<TopicBatch<Value>> {
-  if (records instanceof Promise) return records.then((late) => batchOf(parts, batch, late))
+  if (records instanceof Promise) return records.then((late) => batchOf(parts, batch, late, stops))
+  const read = stops?.cut(batch) ?? batch
   const { topic, partition } = batch
   return {
     topic,
@@ -320,7 +326,7 @@ function batchOf<Value>(
     },
     commit: publicCall(async (given = NO_OPTIONS) => {
       const options = checkedCall('batch.commit', given, CALL_OPTIONS)
-      return options.timeout === undefined ? commitThroughOutages(parts, batch, options) : batch.commit(options)
+      return options.timeout === undefined ? commitThroughOutages(parts, read, options) : read.commit(options)
     }),
   }
 }

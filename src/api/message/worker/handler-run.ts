@@ -1,7 +1,7 @@
 /** The run of a handler: its message, and what the handler can do with it. */
 
 import { badArgument, invalidArgument } from '../../../base/argument.ts'
-import { type Headers, ORIGIN_HEADER, PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
+import { type Headers, ORIGIN_HEADER } from '../../../base/binary/headers.ts'
 import type { Place } from '../../../base/collection/linked-list.ts'
 import { checkedDuration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
@@ -18,9 +18,9 @@ import { committing } from '../../data/cache/followed-driver.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import type { ValuesOption } from '../../data/values.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
-import { EffectBuffer, idempotencyKeyOf } from '../effects.ts'
-import { outcomeOf } from '../flow.ts'
-import { keptResult } from '../lost-result.ts'
+import { EffectBuffer, idempotencyKeyOf, isAwaited } from '../effects.ts'
+import { outcomeOf, resultOf } from '../flow.ts'
+import { lostResult } from '../lost-result.ts'
 import { NO_HEADERS } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueMessage } from '../queue.ts'
@@ -41,6 +41,8 @@ import type { BatchContext, HandlerContext } from './handler.ts'
 const DAY_MS: Millis = 24 * 3_600_000
 /** How long an acknowledgement waits for room in a full queue that the handler emitted to, or for its keys. */
 const ROOM_MS: Millis = 10_000
+const RUNNING: unique symbol = Symbol('running')
+const EARLY_COMMIT = 'its handler has called `commit` before it gave a result: call `context.result` first'
 
 /**
  * The run of a handler for one message. Each message needs one of these objects, so the signal and the effects are
@@ -57,6 +59,8 @@ export class HandlerRun implements HandlerContext {
   isSampled = false
   /** The error of the last commit if a queue was full. */
   full: unknown
+  /** What the handler has returned; `RUNNING` until then. */
+  returned: unknown = RUNNING
   /** The reason why the attempt has failed, if it has. */
   failure: unknown
   /** How long the message waits for its next attempt. */
@@ -109,11 +113,6 @@ export class HandlerRun implements HandlerContext {
 
   get dueAt(): WallMillis | undefined {
     return dueTimeOf(this.delivered.headers[FIRING_HEADER])
-  }
-
-  /** Notes that the handler has returned a value, which it may have meant as the result. */
-  returned(): void {
-    if (this.#effects?.hasResult !== true) this.#parts.returned.returned(this.#queue.name, this.delivered.headers)
   }
 
   get signal(): AbortSignal {
@@ -198,8 +197,13 @@ export class HandlerRun implements HandlerContext {
   get children(): HandlerContext['children'] {
     return publicCall(async () => {
       const { driver, codec } = this.#parts
-      const results = await driver.flows.children(this.#queue.name, this.delivered.id, {})
-      return results.map((result) => (result === undefined ? undefined : keptResult(codec.decode(result))))
+      const { name } = this.#queue
+      const ends =
+        (await driver.flows.outcomes?.(name, this.delivered.id, {})) ??
+        (await driver.flows.children(name, this.delivered.id, {})).map(
+          (result) => result && { state: 'done' as const, result },
+        )
+      return ends.map((end, at) => resultOf(outcomeOf(end, codec), at))
     })
   }
 
@@ -264,9 +268,7 @@ export class HandlerRun implements HandlerContext {
 
   #settle(): Promise<void> {
     const { headers = NO_HEADERS } = this.message ?? {}
-    const isAwaited = headers[PARENT_HEADER] !== undefined || headers[REQUEST_HEADER] !== undefined
-    if (isAwaited || this.#effects?.isEmpty === false)
-      return this.#finish(this.#sendEffects(isAwaited ? headers : undefined))
+    if (isAwaited(headers) || this.#effects?.isEmpty === false) return this.#finish(this.#sendEffects(headers))
     const span = this.#settlementSpan()
     if (span !== undefined) return this.#finish(this.#send(undefined, span))
     // Most messages take this way. It needs few promises, which are slow in a traced application.
@@ -298,10 +300,10 @@ export class HandlerRun implements HandlerContext {
     this.isCommitted = !this.isTentative
   }
 
-  /** @param awaited the headers of the message, if a flow or a sender waits for its result */
-  async #sendEffects(awaited: Headers | undefined): Promise<void> {
+  async #sendEffects(headers: Headers): Promise<void> {
     const effects = this.#buffer()
-    if (awaited !== undefined) effects.addResult(awaited)
+    if (isAwaited(headers))
+      effects.addResult(this.#queue, headers, this.returned === RUNNING ? lostResult(EARLY_COMMIT) : this.returned)
     const send = async (): Promise<void> => {
       const all = effects.isEmpty ? undefined : await this.#all(effects)
       return this.#send(all, this.#settlementSpan())

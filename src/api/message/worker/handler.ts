@@ -11,7 +11,8 @@ import type { PublishOptions, TopicDefinition } from '../topic.ts'
 
 /**
  * The function that handles a message. When it returns or its promise resolves, the message is done. If it throws, the
- * attempt has failed. A value that it returns is ignored: `context.result` stores a result.
+ * attempt has failed. For a request, a flow and a child, the value that it returns is the result, unless it has called
+ * `context.result`.
  */
 export type Handler<Value, Context = HandlerContext> = (message: QueueMessage<Value>, context: Context) => unknown
 
@@ -61,7 +62,7 @@ export interface HandlerContext<Result = unknown> {
   publish<Value, Input>(this: void, topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void
   /**
    * Returns the results of a flow's children in the order in which they were sent. The list is empty if the message is
-   * no flow.
+   * no flow. Fails with `DEAD_LETTER` or `NOT_FOUND` if a child has died or was removed: see `childOutcomes`.
    */
   children(this: void): Promise<readonly unknown[]>
   /**
@@ -87,7 +88,7 @@ export interface HandlerContext<Result = unknown> {
   ): void
   /**
    * Commits all effects so far and acknowledges the message now. The handler may continue, but can emit and change
-   * nothing more through this context. In `engine.within`, it counts only if that transaction commits.
+   * nothing more through this context, so call `result` first if somebody waits for one. In `engine.within`, it counts only if that transaction commits.
    */
   commit(this: void): Promise<void>
   /** Stores a value with the message, up to 64 KiB. `inspect` shows the latest one. */

@@ -19,6 +19,7 @@ import { checkBound } from '../../data/key.ts'
 import { waitAtMost } from '../../data/waiting.ts'
 import { type HandledWork, surround } from '../around.ts'
 import { encodeFailure, failureRecord } from '../failure-record.ts'
+import { lostResult } from '../lost-result.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueDefinition, QueueMessage } from '../queue.ts'
 import { decideFor } from '../retry.ts'
@@ -53,6 +54,8 @@ const FULL_PAUSE_MS: Millis = 5000
 /** How long a worker that closes waits for a transaction with a handler's `commit`. */
 const TENTATIVE_MS: Millis = 2000
 const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
+/** Replaces the value that the handler of a batch returns, which belongs to none of its messages. */
+const BATCH_RESULT: Error = lostResult('its handler has returned a value for a whole batch: call `of(message).result`')
 const RESOLVED: Promise<void> = Promise.resolve()
 
 type Handled = QueueMessage<unknown> | readonly QueueMessage<unknown>[]
@@ -475,7 +478,7 @@ export class QueueWorker<Value, Input> implements Worker {
       if (message === undefined) return
       run.message = message
       began = clock.now()
-      if ((await this.#call([run], message, () => handler(message, run))) !== undefined) run.returned()
+      run.returned = await this.#call([run], message, () => handler(message, run))
     } catch (error) {
       if (began !== undefined) this.#measure(began, true)
       await this.#fail(run, error)
@@ -560,7 +563,8 @@ export class QueueWorker<Value, Input> implements Worker {
     const began = this.#parts.clock.now()
     try {
       const returned = await this.#call([...received.values()], batch.messages, () => handler(batch.messages, batch))
-      if (returned !== undefined) for (const run of received.values()) run.returned()
+      const result = returned === undefined ? undefined : BATCH_RESULT
+      for (const run of received.values()) run.returned = result
     } catch (error) {
       thrown = { error }
     }

@@ -7,7 +7,7 @@ import { isTransient } from '../../../call/retry.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { refuseWithin } from '../../../contract/middleware/within.ts'
-import { CALL_OPTIONS, callOf, checkedCall } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkedCall, refuseUndefined } from '../../data/call.ts'
 import { endOfPrefix } from '../../data/key.ts'
 import type { DeletedRuns, RunSelection, RunState, RunSummary } from '../definition/handle.ts'
 import { type Head, hasEnded } from '../history/head.ts'
@@ -19,7 +19,8 @@ import { checkEngine, checkedSearch, hasLabels, type Search, scanRuns, workflowN
 
 export type RunAction = 'cancel' | 'kill' | 'resume' | 'delete'
 
-const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'labels', 'workflow', 'state', 'from', 'until'])
+const SELECTING = ['workflow', 'state', 'from', 'until']
+const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'labels', ...SELECTING])
 const AT_ONCE = 32
 /** The clocks of two programs differ by at most this time. */
 const SKEW_MS: Millis = 2000
@@ -43,7 +44,8 @@ export class ByLabel {
 
   constructor(parts: WorkflowParts, commanderOf: (name: string) => Commander, action: RunAction, given: RunSelection) {
     const options = checkedCall(`workflows.${action}`, given, OPTIONS)
-    this.#search = checkedSearch(options, parts)
+    refuseUndefined(`workflows.${action}`, options, SELECTING)
+    this.#search = checkedSearch(options)
     if (this.#search.labels.length === 0)
       throw badArgument('labels', "at least one label, such as { customer: 'ann' }", options.labels)
     checkEngine(parts)

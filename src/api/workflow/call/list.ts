@@ -55,9 +55,9 @@ export interface Search extends Pick<RunListOptions, 'workflow' | 'from' | 'unti
   readonly index: Index
 }
 
-export function checkedSearch(options: RunListOptions, { log }: WorkflowParts): Search {
+export function checkedSearch(options: RunListOptions): Search {
   const states = statesOf(options)
-  for (const name of ['from', 'until'] as const) if (options[name] !== undefined) checkDate(name, options[name], log)
+  for (const name of ['from', 'until'] as const) if (options[name] !== undefined) checkDate(name, options[name])
   const labels = labelsOf(options)
   const index = labels[0] === undefined ? ALL_RUNS : { map: LABEL_INDEX, prefix: labelPrefix(labels[0]) }
   return { ...options, states, labels, index }
@@ -72,7 +72,7 @@ export function checkEngine({ driver }: Parts): void {
 
 export async function* listRuns(parts: WorkflowParts, given: RunListOptions): AsyncGenerator<RunSummary> {
   const options = checkedCall('workflows.list', given, LIST_OPTIONS)
-  const { workflow, states, index, labels } = checkedSearch(options, parts)
+  const { workflow, states, index, labels } = checkedSearch(options)
   const { after, limit = Number.POSITIVE_INFINITY } = options
   checkIntegerOrInfinity('limit', limit, 0)
   if (after !== undefined) checkPosition(after)

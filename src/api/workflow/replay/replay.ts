@@ -9,8 +9,7 @@ import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { WallMillis } from '../../../base/time.ts'
-import type { Log } from '../../../telemetry/log/log.ts'
-import { checkDate } from '../../data/date.ts'
+import { dateInSeconds, isInSeconds } from '../../data/date.ts'
 import { validate } from '../../data/schema.ts'
 import { LONG_HISTORY, OPEN_CALLS_LIMIT, RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
 import type { ErrorClass, WorkflowDefinition } from '../definition/workflow.ts'
@@ -78,7 +77,6 @@ export interface ReplayPorts {
   readonly strayed?: () => void
   readonly load: (value: LargeValue) => Promise<Uint8Array>
   readonly warn?: RulePorts['warn']
-  readonly log?: Log | undefined
   readonly frozenRules: (version: number, ports: RulePorts) => Rules
 }
 
@@ -242,11 +240,15 @@ export class Replay implements Calls {
   }
 
   /** The record of a wait whose time is over. */
-  expiryOf({ key: call, name, began, until, otherwise }: Call): NewRecord<'done' | 'failed'> {
-    if (otherwise !== undefined) return { type: 'done', call, attempt: 0, began, value: NO_BYTES }
+  expiryOf({ key: call, name, began, until, otherwise, isDated }: Call): NewRecord<'done' | 'failed'> {
+    // A sleep fails by its record, and not at its call, so that one which an earlier version has ended still replays.
+    const isRefused = isDated && isInSeconds(until) && this.#ports.history.find({ type: 'done', call })?.type !== 'done'
+    if (otherwise !== undefined && !isRefused) return { type: 'done', call, attempt: 0, began, value: NO_BYTES }
     const message = `${callTitle(call)} did not come within its \`timeout\` of ${until - began} ms`
-    const error = this.values.encodeError(new TroupeError('TIMEOUT', message, { details: { signal: name } }))
-    return { type: 'failed', call, attempt: 0, began, error }
+    const error = isRefused
+      ? dateInSeconds('the end of a sleep', until)
+      : new TroupeError('TIMEOUT', message, { details: { signal: name } })
+    return { type: 'failed', call, attempt: 0, began, error: this.values.encodeError(error) }
   }
 
   refusal(method: string, scope: Scope): Promise<never> | undefined {
@@ -266,7 +268,6 @@ export class Replay implements Calls {
         'TOO_LARGE',
         `a run may wait for at most ${OPEN_CALLS_LIMIT} calls at once: make them in batches`,
       )
-    if (details.isDated === true) checkDate('run.sleep', details.until ?? 0, this.#ports.log)
     return this.#begin(kind, name, scope, details)
   }
 

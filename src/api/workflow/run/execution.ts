@@ -124,7 +124,6 @@ export class Execution {
       // A step may cause this while the execution looks at the open calls.
       strayed: () => void Promise.resolve().then(() => this.poke()),
       warn: (message) => host.observer.warn(id, 'SIGNAL_UNREAD', message),
-      log: parts.log,
     })
     this.#ports = {
       parts,

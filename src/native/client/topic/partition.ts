@@ -100,6 +100,10 @@ export class PartitionBatch implements RecordBatch {
   commit(options: CallOptions): Promise<void> {
     return this.reader.commit(this, options)
   }
+
+  commitBefore(offset: bigint, options: CallOptions): Promise<void> {
+    return this.reader.commit(new PartitionBatch(this.reader, [], { ...this.#end, next: Number(offset) }), options)
+  }
 }
 
 export class PartitionReader implements StreamHandler {

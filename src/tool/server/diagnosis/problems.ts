@@ -52,7 +52,7 @@ export function findProblems({ status, events, queues = [] }: Situation): readon
     ...slowProblems(status),
     ...sizeProblems(status),
     ...zoneProblems(status),
-    ...loopProblems(events),
+    ...loggedProblems(events),
     ...queueProblems(queues),
   ]
 }
@@ -102,13 +102,13 @@ function sizeProblems({ members, level }: ClusterStatus): readonly Found[] {
   return [{ code: 'TWO_MEMBERS', severity: 'warning', message }]
 }
 
-/** Finds blocked event loops: the watchdog repeats its event while a handler blocks the loop. */
-function loopProblems(events: readonly LogEvent[]): readonly Found[] {
-  const blocked = events.filter(({ code }) => code === 'EVENT_LOOP_BLOCKED')
-  const messages = new Set(
-    blocked.map(({ node = 'a client', program = node, message }) => `On ${program}, ${message}.`),
-  )
-  return Array.from(messages, (message): Found => ({ code: 'EVENT_LOOP_BLOCKED', severity: 'warning', message }))
+/** Finds blocked event loops and stopped groups. Programs repeat these events as long as the problem lasts. */
+function loggedProblems(events: readonly LogEvent[]): readonly Found[] {
+  return ['EVENT_LOOP_BLOCKED', 'GROUP_STOPPED'].flatMap((code) => {
+    const own = events.filter((event) => event.code === code)
+    const messages = new Set(own.map(({ node = 'a client', program = node, message }) => `On ${program}, ${message}.`))
+    return Array.from(messages, (message): Found => ({ code, severity: 'warning', message }))
+  })
 }
 
 export function queueProblems(queues: readonly NamedQueueStats[]): readonly Found[] {

@@ -2,7 +2,7 @@ import { invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
 import { notFound, QUEUE, queueNamed } from '../../operation/dataset.ts'
-import { flag, text } from '../../operation/field.ts'
+import { filled, flag, text } from '../../operation/field.ts'
 import {
   DELETE_QUEUE,
   KEY,
@@ -25,6 +25,16 @@ import { onQueue } from './targets.ts'
 import { BACKGROUND, inPortions } from './tasks.ts'
 
 const ADMIN = { right: 'admin', kind: 'queue', name: 'queue' } as const
+/** The selection of an action. A list takes an empty text as no filter, but an action would change too much. */
+const CHANGING = {
+  key: filled({ ...KEY, help: 'Only the messages with exactly this key.' }),
+  ...SELECTION_FIELDS,
+  filter: filled(SELECTION_FIELDS.filter),
+  error: filled(SELECTION_FIELDS.error),
+  after: filled(SELECTION_FIELDS.after),
+  limit: LIMIT,
+  background: BACKGROUND,
+}
 
 export const QUEUE_ROUTES: Routes = {
   'GET /api/queues': route({
@@ -82,10 +92,7 @@ export const QUEUE_ROUTES: Routes = {
     query: {
       queue: QUEUE,
       what: WHAT,
-      key: KEY,
-      ...SELECTION_FIELDS,
-      limit: LIMIT,
-      background: BACKGROUND,
+      ...CHANGING,
     },
     answer: (services, call) => {
       const { queue: name, key, background: _background, ...selection } = call.query
@@ -101,10 +108,7 @@ export const QUEUE_ROUTES: Routes = {
     query: {
       queue: QUEUE,
       to: REDRIVE_TO,
-      key: KEY,
-      ...SELECTION_FIELDS,
-      limit: LIMIT,
-      background: BACKGROUND,
+      ...CHANGING,
     },
     answer: async (services, call) => {
       const { troupe, clock } = services

@@ -1,6 +1,6 @@
 /** Defines a route of the HTTP API: its parameters, the right that it needs, and the function that answers. */
 
-import { badArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { badArgument, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
 import { decodeText } from '../../../base/value/encoding.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
@@ -109,6 +109,7 @@ export function route<Query extends Fields, Answer, Body = undefined>(
       const { signal } = request
       const query = readQuery(facts.query, request.query)
       const body = readBody === undefined ? undefined : readBody(parse(await textOf(request)))
+      if (readBody === undefined && facts.access.right === 'admin') await refuseBody(request)
       if (needs !== undefined) {
         asked.needs = needs(body as Body)
         checkGranted(grants, asked.needs)
@@ -140,6 +141,12 @@ export function members<Place extends keyof Bodies>(
     return body as Bodies[Place]
   }
   return Object.assign(read, { members: known })
+}
+
+/** A selection in the body would be ignored, so the action would change everything. */
+async function refuseBody(request: Asked['request']): Promise<void> {
+  if (/^\s*({\s*})?\s*$/.test(decodeText(await request.body(BODY_LIMIT_BYTES), 'the body'))) return
+  throw invalidArgument('this route takes no body: put its parameters into the query')
 }
 
 async function textOf(request: Asked['request']): Promise<string> {

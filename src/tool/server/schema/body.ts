@@ -180,7 +180,7 @@ export interface ScheduleBody {
   /** The value of each message. */
   readonly value: JsonValue
   readonly headers?: Readonly<Record<string, string>>
-  /** Which of the times that pass during a pause or an outage still get a message. Default `'skip'`. */
+  /** Which of the times that pass during a pause or an outage still get a message. Default `'latest'`. */
   readonly missed?: 'skip' | 'latest' | 'all'
   /** The reaction to a time that comes before the last message is done. Default `'queue'`. */
   readonly overlap?: 'queue' | 'ordered' | 'skip' | 'replace'

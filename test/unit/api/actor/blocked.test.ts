@@ -49,7 +49,7 @@ test('each kind of wait accepts a reply that it finds only after its event loop 
   await cluster.run(0.01)
   void cluster.computerOf(driver).block(900)
   there?.send('hello')
-  far.queue(jobs).work(() => 1)
+  far.queue(jobs).work((_, { result }) => result(1))
   const done = Promise.all([held.release(), far.latch('go', 1).countDown()])
   await cluster.run(900)
   await done

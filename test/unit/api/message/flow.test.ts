@@ -63,13 +63,13 @@ describe('a flow', () => {
     troupe.queue(covers).work(() => undefined)
     let seen: unknown
     troupe.queue(books).work(async (_, context) => {
-      seen = [await context.children(), await context.childOutcomes()]
+      seen = [await context.children().catch(({ code }) => code), await context.childOutcomes()]
     })
     await pass(10)
     const lastError = expect.objectContaining({ name: 'TypeError', message: 'no ink' })
     const dead = { state: 'dead', queue: 'doomed', id: expect.any(String), death: 'rejected', lastError }
     const outcomes = [dead, { state: 'removed' }, { state: 'done', result: undefined }]
-    expect(seen).toEqual([[undefined, undefined, undefined], outcomes])
+    expect(seen).toEqual(['DEAD_LETTER', outcomes])
   })
 
   test('a flow whose child may not fail becomes a dead letter with the child, and so does the flow that waits for this flow', async () => {

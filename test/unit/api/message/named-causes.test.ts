@@ -1,7 +1,7 @@
 /** Everyday mistakes name their cause. */
 
 import { expect, test } from 'vitest'
-import { defineQueue, defineTopic, defineWorkflow, type Troupe } from '../../../../src/entry/index.ts'
+import { defineQueue, defineTopic, defineWorkflow, nextFirings, type Troupe } from '../../../../src/entry/index.ts'
 import { all, Stage } from '../workflow/stage.ts'
 import { openWorld } from './world.ts'
 
@@ -37,7 +37,7 @@ test('the wait for a run that no program executes names the option `workflows`',
   await expect(stage.world.until(run.result({ timeout: 1000 }))).rejects.toThrow('`workflows`')
 })
 
-const napping = defineWorkflow('nap', (run, at: number) => run.sleep(new Date(at)))
+const napping = defineWorkflow('nap', (run, at: number) => run.sleep(new Date(at > 1e12 ? 0 : at)))
 
 test.each<[string, (troupe: Troupe, at: number) => Promise<unknown>]>([
   ['send', (troupe, at) => troupe.queue(jobs).send(1, { at })],
@@ -49,13 +49,35 @@ test.each<[string, (troupe: Troupe, at: number) => Promise<unknown>]>([
   ['a schedule', (troupe, at) => troupe.schedule(jobs, 'a', { every: '1h', from: at }, { value: 1 })],
   ['reset', (troupe, at) => troupe.topic(defineTopic('news')).reset('readers', { time: at })],
   ['workflows.list', (troupe, at) => all(troupe.workflows.list({ from: at }))],
-  ['run.sleep', (troupe, at) => troupe.workflow(napping).start(at)],
-])('a date in seconds gets one warning, and one in milliseconds gets none: %s', async (_, call) => {
+  ['workflows.kill', (troupe, at) => troupe.workflows.kill({ labels: { a: 'b' }, from: at })],
+  ['run.sleep', async (troupe, at) => (await troupe.workflow(napping).start(at)).result()],
+  ['the end of a schedule', (troupe, at) => troupe.schedule(jobs, 'a', { every: '1h' }, { value: 1, until: at * 2 })],
+  ['nextFirings', async (_, at) => nextFirings({ cron: '0 3 * * *' }, { after: at })],
+  ['a single time', async (_, at) => nextFirings({ at })],
+])('a date in seconds is refused, and one in milliseconds is accepted: %s', async (_, call) => {
   const stage = new Stage()
   const troupe = stage.open(napping)
-  const warnings = () => stage.warnings.filter(({ code }) => code === 'DATE_IN_SECONDS')
-  for (const at of [0, 1_800_000_000_000]) await stage.tell(call(troupe, at))
-  expect(warnings()).toEqual([])
-  for (const at of [1_800_000_000, 1_800_000_001]) await stage.tell(call(troupe, at))
-  expect(warnings()).toMatchObject([{ message: expect.stringContaining('1800000000, which is a date in 1970') }])
+  await stage.world.until(call(troupe, 1_800_000_000_000))
+  await expect(stage.world.until(call(troupe, 1_800_000_000))).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringContaining('multiply seconds by 1000'),
+  })
+})
+
+test('a run that has passed a sleep until a date in seconds under an earlier version goes on', async () => {
+  const sleeping = (endOf: (now: number) => Date | number) =>
+    defineWorkflow('renewal', async (run) => {
+      await run.sleep(endOf(run.now()))
+      return run.signal('paid')
+    })
+  // A duration with the same end leaves the history that the date has left in version 0.5.0.
+  const [earlier, workflow] = [sleeping((now) => 1_800_000_000 - now), sleeping(() => new Date(1_800_000_000))]
+  const stage = new Stage()
+  const first = stage.open(earlier)
+  const { id } = await stage.start(first, earlier)
+  await stage.world.pass(1000)
+  await stage.world.until(first.close())
+  const run = stage.open(workflow).workflow(workflow).run(id)
+  await stage.world.until(run.signal('paid', 7))
+  expect(await stage.world.until(run.result({ timeout: '1m' }))).toBe(7)
 })

@@ -102,7 +102,7 @@ it answers no program, except for maps with another sharding than 'hash'. After 
 continues.`,
     `Fencing tokens, revisions and offsets continue above those of the old cluster. A key expires at its original time.
 Other time limits, such as a message's ttl, keep the time that they had left. Schedules do not fire for the time since
-the backup, except once where they have the option --missed.`,
+the backup, except once for the latest time, unless they have --missed skip.`,
     `The runs of workflows go on from their state in the backup, so their later steps execute again. --paused stops
 their timers, but not their steps. To stop these too, start no program that executes the workflows.`,
   ],

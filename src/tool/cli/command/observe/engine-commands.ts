@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { findNameProblems } from '../../../../api/data/map/namesakes.ts'
 import { askEach, type Figures, lagOf } from '../../../../api/runtime/engine-measures.ts'
 import { messageOf } from '../../../../base/error.ts'
-import type { CallOptions, GroupLag, NamedQueueStats } from '../../../../contract/contract.ts'
+import type { CallOptions, GroupLag, GroupOffsets, NamedQueueStats } from '../../../../contract/contract.ts'
 import type { Ability, EngineProfile } from '../../../../contract/convention/profile.ts'
 import { definitionOf } from '../../../operation/dataset.ts'
 import { needsAction } from '../../../server/diagnosis/diagnosis.ts'
@@ -29,14 +29,14 @@ export interface OnEngine {
   readonly engine: EngineProfile
 }
 
-interface Group extends GroupLag {
+interface Group extends GroupLag, Pick<GroupOffsets, 'partitions'> {
   readonly members: number
 }
 
 /** The kinds of data that `status` lists. */
 const KINDS: readonly Ability[] = ['maps', 'queues', 'schedules', 'topics', 'locks', 'workflows', 'actors']
-const LOCK_SAMPLE_MS = 1_000
-/** How long a record may wait for a group without members before that is a problem. */
+const SAMPLE_MS = 1_000
+/** How long a record may wait for a group before that is a problem. */
 const WAITING_MS = 10_000
 const TOP_CALL: CallOptions = { timeout: 2_000 }
 const SHOWN_GROUPS = 20
@@ -72,16 +72,21 @@ export async function engineDoctor(on: OnEngine, line: CommandLine, terminal: Te
   const [health, queues, groups, locks, names, runs] = await Promise.all([
     client.health(call),
     check('queues', 'queues.list', () => client.cluster.queueStats(call)),
-    check('consumer groups', 'topics.list', () => groupsOf(client, call)),
+    check('consumer groups', 'topics.list', async () => {
+      const before = await groupsOf(client, call)
+      await sleep(SAMPLE_MS)
+      const after = await groupsOf(client, call)
+      return [...groupProblems(after), ...stoppedGroups(before.items, after.items)]
+    }),
     check('locks', 'locks', async () => {
       const before = await client.cluster.locks(call)
-      await sleep(LOCK_SAMPLE_MS)
+      await sleep(SAMPLE_MS)
       return [before, await client.cluster.locks(call)] as const
     }),
     check('definitions of maps', 'maps.list', () => findNameProblems(client, call)),
     check('runs of workflows', 'workflows', () => findRunProblems(client.workflows, call)),
   ])
-  const problems = [...diagnoseEngine(health, { queues, locks, names, runs }), ...groupProblems(groups), ...failures]
+  const problems = [...diagnoseEngine(health, { queues, locks, names, runs }), ...(groups ?? []), ...failures]
   problems.push(...(await findHeld(client, Date.now(), call)))
   const head = `engine ${engine.name}: checked ${checked.join(', ')}\n`
   const text = async () => [head, ...problemLines(problems, await loadLayout(terminal.width))]
@@ -99,11 +104,15 @@ function unchecked(what: string, why: string): Found {
 async function groupsOf(client: Client, call: CallOptions): Promise<Figures<Group>> {
   return askEach(await client.cluster.topics(call), async (topic) => {
     const groups = await client.topic(definitionOf(topic)).groups(call)
-    return groups.map((group) => ({ ...lagOf(topic.name, group), members: group.members.length }))
+    return groups.map((group) => ({
+      ...lagOf(topic.name, group),
+      members: group.members.length,
+      partitions: group.partitions,
+    }))
   })
 }
 
-function groupProblems({ items, unmeasured }: Figures<Group> = { items: [], unmeasured: 0 }): readonly Found[] {
+function groupProblems({ items, unmeasured }: Figures<Group>): readonly Found[] {
   const left = items.filter(({ members, records, ms }) => members === 0 && records > 0 && ms > WAITING_MS)
   const problems = left.map(({ topic, group, records }): Found => {
     const remedy = `Start a subscriber, or run \`troupe topic delete-group ${topic} ${group}\`.`
@@ -112,6 +121,19 @@ function groupProblems({ items, unmeasured }: Figures<Group> = { items: [], unme
   })
   if (unmeasured === 0) return problems
   return [...problems, unchecked(`groups of ${counted(unmeasured, 'topic')}`, "ask 'troupe topic groups' for each")]
+}
+
+/** These engines keep no logs of programs, so only the offsets show that a group has stopped before a record. */
+function stoppedGroups(before: readonly Group[], after: readonly Group[]): readonly Found[] {
+  return after.flatMap(({ topic, group, members, partitions }) => {
+    const earlier = before.find((each) => each.topic === topic && each.group === group)?.partitions ?? []
+    return partitions.flatMap(({ partition, committed, lagMs }): Found[] => {
+      const stands = earlier.some((each) => each.partition === partition && each.committed === committed)
+      if (members === 0 || lagMs <= WAITING_MS || !stands) return []
+      const message = `the group '${group}' has not passed offset ${committed} of partition ${partition} of '${topic}' after ${elapsed(lagMs)}. Its members are slow, or their log says that they cannot read the record.`
+      return [{ code: 'GROUP_STOPPED', severity: 'warning', message }]
+    })
+  })
 }
 
 interface Look {

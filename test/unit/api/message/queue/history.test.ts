@@ -128,17 +128,6 @@ describe('a result', () => {
     expect(await queue.request(7)).toBe(7)
     await expect(queue.request('seven')).rejects.toMatchObject({ code: 'VALIDATION', outcome: 'unknown' })
   })
-
-  test.each(['request', 'result'])('that a handler returns causes one warning, when `%s` misses it', async (call) => {
-    const { troupe, pass, warnings } = openWorld()
-    const queue = troupe.queue(defineQueue<number>('totals', { attemptTimeout: 1000 }))
-    queue.work(({ value }) => value * 6)
-    const { id } = await queue.send(7)
-    await pass(1)
-    expect(warnings).toEqual([])
-    for (const _ of [1, 2]) await (call === 'request' ? queue.request(7) : queue.result(id))
-    expect(warnings).toEqual([expect.stringContaining('call `context.result(value)`')])
-  })
 })
 
 test('a backfill follows a cron expression in its time zone, and refuses a wrong range before it sends anything', async () => {

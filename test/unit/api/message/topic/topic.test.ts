@@ -105,7 +105,7 @@ async function idsOf(batches: AsyncIterable<{ readonly records: readonly { reado
   return ids
 }
 
-test('a record that does not fit the schema is skipped, and reported to onInvalid or by a warning', async () => {
+test('a record that does not fit the schema is skipped by onInvalid, or with a warning if there is no group', async () => {
   const { troupe, warnings } = openWorld()
   const plain = troupe.topic(defineTopic('orders', { partitions: 1 }))
   await plain.publishAll([{ id: 1, cents: 5 }, { id: 2 }, { id: 3, cents: 9 }])
@@ -114,7 +114,7 @@ test('a record that does not fit the schema is skipped, and reported to onInvali
   const onInvalid = (_: unknown, { offset }: { readonly offset: bigint }) => invalid.push(offset)
   expect(await idsOf(topic.subscribe({ group: 'a', onInvalid }))).toEqual([1, 3])
   expect([invalid, warnings]).toEqual([[1n], []])
-  expect(await idsOf(topic.subscribe({ group: 'b' }))).toEqual([1, 3])
+  expect(await idsOf(topic.subscribe({ from: 'earliest' }))).toEqual([1, 3])
   expect(warnings).toEqual([expect.stringContaining("record 1 of partition 0 of 'orders'")])
   const stop = () => Promise.reject(new Error('stop here'))
   await expect(idsOf(topic.subscribe({ group: 'c', onInvalid: stop }))).rejects.toThrow('stop here')

@@ -93,7 +93,7 @@ describe.each([
     const { id } = await done(stage, queue.send(1))
     await done(stage, queue.remove((await done(stage, queue.send(2))).id))
     queue.work(() => undefined)
-    expect(await done(stage, queue.result(id))).toBeUndefined()
+    await expect(done(stage, queue.result(id))).rejects.toThrow('has no result for this message')
   })
 
   test('a request gets a result that its handler wants to keep for no time', async () => {

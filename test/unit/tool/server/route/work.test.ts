@@ -33,6 +33,23 @@ async function received(): Promise<{ readonly id: string; readonly receipt: stri
   return { id, receipt: (await receive())[0]?.receipt ?? '' }
 }
 
+describe.each(['purge?queue=jobs&what=dead', 'redrive?queue=jobs'])('POST /api/queue/%s', (address) => {
+  test('refuses an empty parameter, and a selection in the body', async () => {
+    await get('POST /api/messages', JOBS, { value: 1, ttl: 1 })
+    await get('POST /api/receive', '?queue=others&wait=100')
+    const place = `POST /api/queue/${address}`
+    for (const name of ['key', 'filter', 'error', 'after'])
+      expect(await ask(`${place}&${name}=`)).toMatchObject(refusal(400, `\`${name}\``))
+    expect(await ask(place, { body: { key: 'ann' } })).toMatchObject(refusal(400, 'no body'))
+    expect(await get('GET /api/queue', JOBS)).toMatchObject({ dead: 1 })
+  })
+})
+
+test('a date in seconds is refused', async () => {
+  const answer = await ask(`POST /api/messages${JOBS}`, { body: { value: 1, at: 1_900_000_000 } })
+  expect(answer).toMatchObject(refusal(400, 'multiply seconds by 1000'))
+})
+
 describe('batches', () => {
   test('each message of a batch has its own options, and the answer names the messages in their order', async () => {
     const messages = [
