@@ -42,8 +42,8 @@ async function killLeader() {
     const troupe = await eventually(() => open({ connect: addresses }), 20_000)
     const maps = {
       strong: troupe.map(defineMap('outage')),
-      eventual: troupe.map(defineMap('outage', { consistency: 'eventual', merge: 'last-writer-wins' })),
-      paxos: troupe.map(defineMap('outage', { consensus: 'paxos' })),
+      eventual: troupe.map(defineMap('outage-eventual', { consistency: 'eventual', merge: 'last-writer-wins' })),
+      paxos: troupe.map(defineMap('outage-paxos', { consensus: 'paxos' })),
     }
     for (const map of Object.values(maps)) await eventually(async () => void (await map.set(KEY, 0)), 20_000)
     const writers = Object.entries(maps).map(([kind, map]) => ({ kind, pauses: new Pauses(), map }))

@@ -86,7 +86,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   CONVERTED: failed(
     false,
-    'The keys of the map have another definition now: `troupe map convert` moves them or has moved them, or the `placement` of an entity has changed. Define the map as `troupe maps` lists it, or convert it to your definition.',
+    'The keys of the map have another definition: `troupe map convert` moves them or has moved them, or the definition of the map or entity has changed. Define the map as `troupe maps` lists it, or convert it to your definition.',
   ),
   MIGRATED: failed(
     false,
@@ -155,7 +155,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   VERSION_SKEW: failed(
     false,
-    'The other node or client, or the data directory, has a version that this process cannot work with. Upgrade the older one.',
+    'The other node or client, the data directory or a stored value has a version that this process cannot work with. Upgrade the older one.',
   ),
   DIRECTORY_UNUSABLE: failed(
     false,

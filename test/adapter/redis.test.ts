@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type RedisDriver, redis } from '../../src/adapter/redis/redis.ts'
+import { defineMap, open } from '../../src/entry/index.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll } from '../process/os-process.ts'
@@ -42,6 +43,26 @@ describe.skipIf(!hasRedis)('the driver for Redis (these tests are skipped withou
   })
 
   conform({ driver: () => driver, connect, lacked: LACKED })
+
+  test.each([
+    ['added', {}, { placement: 'shop' }],
+    ['removed', { placement: 'shop' }, {}],
+  ])('a placement that is %s hides no keys, although Redis cannot list maps', async (name, before, after) => {
+    await using older = await open({ driver: connect() })
+    await older.map(defineMap(name, before)).set('a', 1)
+    await expect
+      .poll(
+        async () => {
+          await using newer = await open({ driver: connect() })
+          return await newer
+            .map(defineMap(name, after))
+            .get('a')
+            .catch((error: { code: string }) => error.code)
+        },
+        { timeout: 20_000 },
+      )
+      .toBe('CONVERTED')
+  })
 
   test('a group in Redis reports the records that the retention deleted before it read them', async () => {
     expect(await skippedOn(connect())).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])

@@ -1,4 +1,4 @@
-/** Checks the guide's table of value classes with the real packages. */
+/** Checks the guide's table of value classes with the real packages, after `npm ci` in `tools/libraries`. */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'

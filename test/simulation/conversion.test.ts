@@ -68,31 +68,88 @@ async function interrupt(to: Convertible, phase: string, stopped = false): Promi
   ).rejects.toThrow('abort')
 }
 
-test('a program that only reads under a changed definition is warned once, and is a problem while it runs', async () => {
+const paxos = defineMap<number>('counts', { consensus: 'paxos' })
+const HIDING = { code: 'CONVERTED', message: expect.stringContaining('troupe map convert counts') }
+
+test.each([
+  ['a placement', plain, placed],
+  ['no placement', placed, plain],
+  ['ranges', plain, defineMap<number>('counts', { sharding: 'range' })],
+  ['a cache and no ranges', defineMap<number>('counts', { sharding: 'range' }), defineMap('counts', { cache: true })],
+  ['eventual consistency', plain, eventual],
+  ['strong consistency', eventual, plain],
+  ['Paxos', plain, paxos],
+  ['no Paxos', paxos, eventual],
+] as [string, typeof plain, typeof plain][])(
+  'a definition that hides keys by %s is refused',
+  async (_, before, after) => {
+    await fill(before)
+    await scene.pass(1000)
+    const map = program().map(after)
+    await expect(scene.settled(map.get('a'))).rejects.toMatchObject(HIDING)
+    await expect(scene.settled(map.set('a', 1))).rejects.toMatchObject(HIDING)
+    expect(await scene.settled(troupe.cluster.maps())).toHaveLength(1)
+  },
+)
+
+test.each<[string, (troupe: Troupe) => Promise<unknown>]>([
+  ['a watch', (troupe) => troupe.map(placed).watch()[Symbol.asyncIterator]().next()],
+  ['a scan', (troupe) => troupe.map(placed).scan()[Symbol.asyncIterator]().next()],
+  ['`remember`', (troupe) => troupe.map(placed).remember('a', () => 1)],
+  ['a read in a transaction', (troupe) => troupe.transaction((t) => t.get(placed, 'a'))],
+  ['a scan in a transaction', (troupe) => troupe.transaction((t) => t.scan(placed))],
+  ['a write in a transaction', (troupe) => troupe.transaction((t) => t.set(placed, 'a', 1))],
+  ['a deletion in a transaction', (troupe) => troupe.transaction((t) => t.delete(placed, 'a'))],
+  ['a lease', async (troupe) => (await troupe.lease()).set(placed, 'a', 1)],
+])('%s is refused under a definition that hides keys', async (_, call) => {
   await fill(plain)
-  const reader = program()
-  reader.map(placed)
-  await scene.pass(60_000)
-  reader.map(placed)
-  await scene.pass(1000)
-  expect(warnings.map(({ message }) => message)).toEqual([
-    expect.stringContaining('convert counts@+hash --placement shop'),
-  ])
-  expect(await problems()).toEqual(['HIDDEN_KEYS'])
-  await scene.settled(reader.close())
-  await scene.pass(31_000)
-  expect(await problems()).toEqual([])
+  await expect(scene.settled(call(program()))).rejects.toMatchObject(HIDING)
 })
 
-test('a definition that only transactions use is compared too', async () => {
+test('a refused handle waits for a conversion, and then works', async () => {
   await fill(plain)
-  await scene.settled(program().transaction((t) => t.get(placed, 'a')))
-  await scene.pass(1000)
-  expect(warnings).toHaveLength(1)
+  const own = program()
+  const map = own.map(placed)
+  await expect(scene.settled(map.get('a'))).rejects.toMatchObject(HIDING)
+  await interrupt(placed, 'copying')
+  const sum = map.increment('t0/0', 5, { timeout: 60_000 })
+  await scene.pass(5000)
+  await scene.settled(own.cluster.convert(plain, placed))
+  expect(await scene.settled(sum)).toMatchObject({ value: 105 })
 })
 
-test('two maps with one name are a problem until somebody accepts them', async () => {
+test('an empty namesake works once somebody accepts it by its full name', async () => {
+  await fill(plain)
+  await printed('map accept counts@shop')
+  expect(await scene.settled(program().map(placed).increment('a'))).toMatchObject({ value: 1 })
+})
+
+test('the first writes of a map keep their order, and a drain waits for them', async () => {
+  const own = program()
+  for (let n = 1; n <= 20; n++)
+    for (const map of [plain, { ...eventual, name: 'other' }]) void own.map(map as typeof plain).set('a', n)
+  await scene.settled(own.drain().then(() => own.close()))
+  await scene.pass(1000)
+  expect(await scene.settled(troupe.map(plain).get('a'))).toMatchObject({ value: 20 })
+  expect(await scene.settled(troupe.map({ ...eventual, name: 'other' }).get('a'))).toMatchObject({ value: 20 })
+})
+
+test('without a majority, new maps answer as ever, and a definition that hides keys is still refused', async () => {
+  await fill(plain)
+  await scene.pass(2000)
+  for (const node of scene.cluster.nodes.slice(1)) scene.cluster.crash(node)
+  await scene.pass(5000)
+  const own = program()
+  await scene.settled(own.map({ ...eventual, name: 'other' }).set('a', 1, { timeout: 500 }))
+  expect(await scene.settled(own.map(defineMap('third')).get('a', { read: 'local' }))).toBeUndefined()
+  await expect(scene.settled(own.map(eventual).get('a'))).rejects.toMatchObject(HIDING)
+})
+
+test('two maps with one name that both have keys work, and are a problem until somebody accepts them', async () => {
   for (const map of [plain, placed]) await fill(map)
+  expect(await scene.settled(program().map(placed).get('t0/0'))).toMatchObject({ value: 100 })
+  await scene.pass(2000)
+  expect(warnings.splice(0)).toHaveLength(1)
   expect(await problems()).toEqual(['HIDDEN_KEYS'])
   await printed('map accept counts')
   program().map(placed)

@@ -8,8 +8,10 @@ import { FLOW_HEADER, type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../
 import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { renamed } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
+import type { CallOptions, Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
+import { NO_OPTIONS } from '../data/call.ts'
 import { checkKeyOf, checkValue } from '../data/key.ts'
+import type { DroppedFields } from '../data/map/dropped-fields.ts'
 import { checkedExpiry, EXPIRY_OPTIONS, expiryOf, type Lifetime } from '../data/map/expiry.ts'
 import type { MapDefinition } from '../data/map/map.ts'
 import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
@@ -49,6 +51,7 @@ export function entryName(map: string, key: string): string {
 export class EffectBuffer {
   readonly #parts: EffectParts
   readonly #codec: MessageParts['codec']
+  readonly #left: () => CallOptions
   readonly #pending: (Effect | Promise<Effect>)[] = []
   /** The changes of maps by map and key. Only the last change of a key counts. */
   readonly #changes = new Map<string, Effect | Promise<Effect>>()
@@ -58,8 +61,12 @@ export class EffectBuffer {
   #limited: Set<Lifetime & { readonly name: string }> | undefined
   /** Whether some effects wait for an asynchronous schema. */
   isAsync = false
+  /** What schemas have dropped from the keys that a transaction has read, by their `entryName`. */
+  dropped: Map<string, DroppedFields> | undefined
 
-  constructor(parts: EffectParts) {
+  /** @param left returns the options of a call that ends with the transaction */
+  constructor(parts: EffectParts, left: () => CallOptions = () => NO_OPTIONS) {
+    this.#left = left
     this.#parts = parts
     this.#codec = parts.codec
   }
@@ -95,30 +102,34 @@ export class EffectBuffer {
     options: ExpiryOptions<Duration>,
   ): void {
     checkEntry(map, key)
-    this.#parts.definitions?.use(map)
     refuseUnknownOptions('set', options, EXPIRY_OPTIONS)
     const expiry = expiryOf(map, checkedExpiry(options), this.#parts.driver)
     const { name, schema } = map
     checkValue(key, value)
     const codec = this.#codec.for(map)
-    const change = whenValid<Effect>({ schema, codec }, value, `the value for '${key}'`, (valid) => ({
-      type: 'set',
-      map: name,
-      key,
-      value: codec.encode(valid),
-      ...expiry,
-    }))
+    const dropped = this.dropped?.get(entryName(name, key))
+    const setting = (bytes: Uint8Array): Effect => ({ type: 'set', map: name, key, value: bytes, ...expiry })
+    const change = whenValid({ schema, codec }, value, `the value for '${key}'`, (valid) =>
+      dropped?.isEmpty === false && dropped.schema === schema
+        ? dropped.keep(value, codec.encode(valid)).then(setting)
+        : setting(codec.encode(valid)),
+    ) as Effect | Promise<Effect>
     const earlier = expiry.keepTtl === true ? this.changeOf(name, key) : undefined
-    const effect = earlier === undefined ? change : keepingTtl(earlier, change)
-    this.#watch(effect)
-    this.#changes.set(entryName(name, key), effect)
+    this.#change(map, key, earlier === undefined ? change : keepingTtl(earlier, change))
     if (map.limit !== undefined) this.#limited = (this.#limited ?? new Set()).add(map)
   }
 
   delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void {
     checkEntry(map, key)
-    const { name } = map
-    this.#changes.set(entryName(name, key), { type: 'delete', map: name, key })
+    this.dropped?.delete(entryName(map.name, key))
+    this.#change(map, key, { type: 'delete', map: map.name, key })
+  }
+
+  #change<Value, Input>(map: MapDefinition<Value, Input>, key: string, change: Effect | Promise<Effect>): void {
+    const passed = this.#parts.definitions?.use(map)?.pass(this.#left())
+    const effect = passed === undefined ? change : Promise.all([change, passed]).then(([valid]) => valid)
+    this.#watch(effect)
+    this.#changes.set(entryName(map.name, key), effect)
   }
 
   publish<Value, Input>(topic: TopicDefinition<Value, Input>, value: Input, options: PublishOptions): void {
@@ -143,7 +154,7 @@ export class EffectBuffer {
     if (value === undefined) return this.#codec.encode(value)
     if (isLostResult(value)) return this.#lost(value)
     try {
-      return this.#codec.for(queue).lenient.encode(value)
+      return this.#codec.for(queue).encode(value)
     } catch (error) {
       return this.#lost(lostResult(error))
     }

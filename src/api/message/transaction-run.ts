@@ -23,6 +23,7 @@ import type {
 } from '../../contract/contract.ts'
 import { haveOneMoment } from '../../contract/convention/moment.ts'
 import { NO_OPTIONS, plainFence } from '../data/call.ts'
+import { DroppedFields } from '../data/map/dropped-fields.ts'
 import type { MapDefinition, MapEntry, Versioned } from '../data/map/map.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
 import type { UpdateQueues } from '../data/map/update-queue.ts'
@@ -58,7 +59,10 @@ export interface Transaction {
     map: MapDefinition<Value, Input>,
     options?: TransactionScanOptions,
   ): Promise<MapEntry<Value>[]>
-  /** Writes a key when the transaction commits. `ttl` and `keepTtl` work as in `map.set`. */
+  /**
+   * Writes a key when the transaction commits. `ttl` and `keepTtl` work as in `map.set`. If the transaction has read the
+   * key, fields that the schema does not know stay, as in `map.update`.
+   */
   set<Value, Input>(
     this: void,
     map: MapDefinition<Value, Input>,
@@ -130,7 +134,7 @@ export class TransactionRun implements Transaction {
     this.#call = call
     this.#turn = turn
     this.#snapshot = snapshot
-    this.#effects = new EffectBuffer(call.parts)
+    this.#effects = new EffectBuffer(call.parts, () => this.#left())
   }
 
   get get(): Transaction['get'] {
@@ -315,8 +319,10 @@ export class TransactionRun implements Transaction {
       const change = this.#effects.changeOf(map.name, key)
       if (change !== undefined) {
         const changed = await change
-        return changed.type === 'set' ? (parts.codec.decode(changed.value) as Value) : undefined
+        return changed.type === 'set' ? await this.#ownValue(map, key, changed.value) : undefined
       }
+      const gate = parts.definitions?.use(map)
+      if (gate !== undefined) await gate.pass(this.#left())
       const read = this.#scans?.find(map.name, key) ?? (await this.#read(map.name, key, name)).found
       // A scan may have answered during the read.
       const { value } = this.#scans?.find(map.name, key) ?? read
@@ -334,16 +340,16 @@ export class TransactionRun implements Transaction {
     const { parts, end } = this.#call
     checkStrongMap('map', map)
     const scan = scanOf(map.name, options)
-    parts.definitions?.use(map)
     const changing = Promise.all(this.#forUnkeyed().changesOf(map.name))
     const changes = await (this.#effects.isAsync ? within(changing, 'the schema of a value', end, parts) : changing)
+    await parts.definitions?.use(map)?.pass(this.#left())
     if (!parts.writes.isFree(map.name, ALL_KEYS)) await this.#afterEarlierWrites({ map: map.name, key: ALL_KEYS })
     this.#scans ??= new Scans({ fetch: (asked) => this.#fetch(asked), readsOf: (name) => this.#readsOf(name) })
     const entries: MapEntry<Value>[] = []
     for (const { value: bytes, ...entry } of await this.#scans.scan(scan, changes)) {
       try {
         const isOwn = entry.revision === 0n
-        const value = isOwn ? (parts.codec.decode(bytes) as Value) : await this.#storedValue(map, entry.key, bytes)
+        const value = await (isOwn ? this.#ownValue(map, entry.key, bytes) : this.#storedValue(map, entry.key, bytes))
         entries.push({ ...entry, value })
       } catch (error) {
         if (end.signal?.aborted === true || parts.closed.aborted || isTroupeError(error, 'TIMEOUT')) throw error
@@ -372,12 +378,24 @@ export class TransactionRun implements Transaction {
     }
   }
 
+  /** The schema has checked a value that this run has set, but must hide the fields that were kept. */
+  #ownValue<Value, Input>(map: MapDefinition<Value, Input>, key: string, bytes: Uint8Array): Value | Promise<Value> {
+    const hasKept = this.#effects.dropped?.get(entryName(map.name, key))?.isEmpty === false
+    return hasKept ? this.#storedValue(map, key, bytes) : (this.#call.parts.codec.decode(bytes) as Value)
+  }
+
   #storedValue<Value, Input>(map: MapDefinition<Value, Input>, key: string, bytes: Uint8Array): Value | Promise<Value> {
     const { parts, end } = this.#call
     const value = parts.codec.decode(bytes)
     if (map.schema === undefined) return value as Value
     const valid = validate(map.schema, value, `the stored value of '${key}'`)
-    return valid instanceof Promise ? within(valid, `the schema of '${map.name}'`, end, parts) : valid
+    const name = entryName(map.name, key)
+    const known = this.#effects.dropped?.get(name)
+    const isKnown = known?.bytes === bytes && known.schema === map.schema
+    const dropped = isKnown ? known : new DroppedFields(map.schema, parts.codec, key, bytes)
+    this.#effects.dropped = (this.#effects.dropped ?? new Map()).set(name, dropped)
+    if (!(valid instanceof Promise)) return dropped.note(valid)
+    return within(valid, `the schema of '${map.name}'`, end, parts).then((late) => dropped.note(late))
   }
 
   /** The first answer for a key counts, so that the function always sees the same value. */
@@ -431,7 +449,6 @@ export class TransactionRun implements Transaction {
   /** Checks and counts a key. Returns its `entryName`. */
   #use<Value, Input>(map: MapDefinition<Value, Input>, key: string): string {
     checkEntry(map, key)
-    this.#call.parts.definitions?.use(map)
     const name = entryName(map.name, key)
     this.#checkRoom(this.#keys.has(name) ? 0 : 1)
     this.#keys.add(name)

@@ -182,7 +182,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
       trimmer: new Trimmer({ ...ports, driver: untraced, log: parts.log }),
       computations: lazy(() => new Computations(ports)),
-      definitions: this.#definitionsOf(parts, { ...ports, driver: untraced }),
+      definitions: this.#definitionsOf(parts, { ...ports, ...calls, driver: untraced, traced }),
       engineClock: new EngineClock(clock, untraced),
       updates: new UpdateQueues(),
       writes: new WriteQueues(),
@@ -246,9 +246,9 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
 
   map(definition: AnyMapDefinition): never {
     checkDefinition('definition', definition, 'map')
-    this.#parts.definitions?.use(definition)
+    const gate = this.#parts.definitions?.use(definition)
     // The declaration of `Troupe` says which handle belongs to which definition.
-    return openMap(definition, this.#parts) as never
+    return openMap(definition, gate === undefined ? this.#parts : { ...this.#parts, driver: gate.driver() }) as never
   }
 
   rateLimit(name: string, options: RateLimitOptions): RateLimiter {
@@ -470,7 +470,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     return actor && (() => actor.stop('shutdown', { timeout: DEFAULT_DRAIN_MS }))
   }
 
-  /** A Troupe without a log could warn nobody, so it compares no definitions. */
+  /** Only tools and simulations have no log. They compare no definitions. */
   #definitionsOf({ log }: TroupeParts, ports: Omit<DefinitionPorts, 'log' | 'opener'>): Definitions | undefined {
     const map = (definition: AnyMapDefinition): object => openMap(definition, { ...this.#parts, driver: ports.driver })
     return log && new Definitions({ ...ports, log, opener: { map } })

@@ -70,7 +70,7 @@ export class ValueCodec {
     this.#shortEncoder = new ShortEncoder(rules?.losses)
   }
 
-  /** Warns instead of refusing lost content. For the results of work that is done, and for replays. */
+  /** Warns instead of refusing lost content. For replays, whose outcome must not change, and for errors. */
   get lenient(): ValueCodec {
     return this.#lenient()
   }
@@ -96,7 +96,7 @@ export class ValueCodec {
 
   /** Applies JSON's rules, if this codec has them. `encode` does so itself. */
   convert(value: unknown): unknown {
-    return this.rules?.isJson === true ? this.rules.losses.throughJson(value) : value
+    return this.rules?.isJson === true ? this.rules.losses.throughJson(value, this.rules.isLenient) : value
   }
 
   #with(changed: Partial<CodecRules>): ValueCodec {

@@ -23,8 +23,8 @@ const MOST_INDEXES = 4096
 export interface Loss {
   /** Such as "its private fields". */
   readonly what: string
-  /** Whether nothing of use would arrive. */
-  readonly isTotal?: boolean
+  /** Whether the value is refused. Otherwise the part may be derived, or may belong to the class or a library. */
+  readonly isRefused?: boolean
 }
 
 /** The facts about a class, with the classes that it extends. */
@@ -46,19 +46,19 @@ export class HiddenContent {
   lossOf(value: object, keepsErrors: boolean): Loss | undefined {
     const kind = kindOf(value)
     if (kind === 'Error' && keepsErrors && isTroupeError(value)) return undefined
-    const dropped = droppedProperty(value, kind, keepsErrors)
-    if (kind === 'Error' && dropped !== undefined) return { what: dropped }
     const { hasPrivateFields, hasMethods, member, inherited } = this.#traitsOf(value)
-    const isInstance = kind === 'Object' && (hasMethods || hasPrivateFields)
-    if (isInstance && hasOnlyInternals(value)) return { what: 'the result of its `toJSON`', isTotal: true }
-    const isEmpty = isInstance && Object.keys(value).length === 0
-    if (hasPrivateFields) return { what: 'its private fields', isTotal: isEmpty }
-    const what = member ?? dropped
-    if (what !== undefined) return { what }
+    if (hasPrivateFields) return { what: 'its private fields', isRefused: true }
+    const isInstance = kind === 'Object' && (hasMethods || member !== undefined)
+    if (isInstance && hasOnlyInternals(value)) return { what: 'the result of its `toJSON`', isRefused: true }
+    const keys = droppedKeys(value, kind, keepsErrors)
+    const state = kind === 'Error' ? undefined : keys.find((key) => isState(value, key, isInstance))
+    const dropped = state ?? keys[0]
+    if (dropped !== undefined) return { what: `its property \`${String(dropped)}\``, isRefused: state !== undefined }
+    if (member !== undefined) return { what: member }
     const name = inherited.find((each) => !Object.hasOwn(value, each))
     if (name !== undefined) return { what: `its inherited property \`${name}\`` }
     // In the rows of node-postgres, an interval of zero has no fields.
-    return isEmpty && classOf(value) !== 'PostgresInterval'
+    return isInstance && Object.keys(value).length === 0 && classOf(value) !== 'PostgresInterval'
       ? { what: 'any state that its methods keep elsewhere' }
       : undefined
   }
@@ -69,13 +69,15 @@ export class HiddenContent {
   }
 
   /** @param value a result of `toJSON`, or an object without that method */
-  lossInJson(value: object): string | undefined {
+  lossInJson(value: object): Loss | undefined {
     const kind = kindOf(value)
     if (['Array', 'Number', 'String', 'Boolean'].includes(kind) || ArrayBuffer.isView(value)) return undefined
-    if (kind === 'Error') return 'its message'
-    if (kind !== 'Object' && Object.keys(value).length === 0) return 'its content'
-    const { hasPrivateFields, member } = this.#traitsOf(value)
-    return hasPrivateFields ? 'its private fields' : member
+    const { hasPrivateFields, hasMethods, member } = this.#traitsOf(value)
+    if (kind === 'Error' && !hasPrivateFields) return { what: 'its message' }
+    if (kind === 'Map' || kind === 'Set' || (kind !== 'Object' && Object.keys(value).length === 0))
+      return { what: 'its content', isRefused: true }
+    const isInstance = kind === 'Object' && (hasMethods || member !== undefined)
+    return hasPrivateFields || isInstance ? this.lossOf(value, false) : undefined
   }
 
   #traitsOf(value: object): Traits {
@@ -142,29 +144,34 @@ function hasPrivateField(source: string): boolean {
   return Array.from(source.matchAll(PRIVATE_NAME)).some(([, name]) => fields.has(name))
 }
 
-function droppedProperty(value: object, kind: string, keepsErrors: boolean): string | undefined {
-  const name =
-    droppedName(value, kind, keepsErrors) ?? (kind === 'Error' ? undefined : Object.getOwnPropertySymbols(value)[0])
-  return name === undefined ? undefined : `its property \`${String(name)}\``
+/** An instance keeps state in hidden properties. In a plain object, they are the notes of some library. */
+function isState(value: object, key: string | symbol, isInstance: boolean): boolean {
+  const { enumerable, value: content } = Object.getOwnPropertyDescriptor(value, key) ?? {}
+  const isField = typeof key === 'string' && enumerable === true
+  return (isInstance || isField) && content !== undefined && typeof content !== 'function'
 }
 
-function droppedName(value: object, kind: string, keepsErrors: boolean): string | undefined {
-  if (Object.getOwnPropertyDescriptor(value, 'toJSON')?.enumerable === false) return 'toJSON'
-  if (Array.isArray(value)) return undefined
-  const indexes = ArrayBuffer.isView(value) && 'length' in value ? Number(value.length) : 0
-  if (indexes > MOST_INDEXES || (indexes > 0 && [kind, 'Buffer'].includes(classOf(value)))) return undefined
-  const fields = Object.keys(value)
+function droppedKeys(value: object, kind: string, keepsErrors: boolean): readonly (string | symbol)[] {
   if (kind === 'Error') return droppedOfError(value as Error, keepsErrors)
-  if (kind !== 'Object' && fields.length > indexes) return fields[indexes]
-  const names = Object.getOwnPropertyNames(value)
-  if (names.length === fields.length) return undefined
-  return names.find((name) => !NO_CONTENT.has(name) && !Object.prototype.propertyIsEnumerable.call(value, name))
+  return [...droppedNames(value, kind), ...Object.getOwnPropertySymbols(value)]
 }
 
-function droppedOfError(error: Error, keepsFields: boolean): string | undefined {
+function droppedNames(value: object, kind: string): readonly string[] {
+  if (Array.isArray(value))
+    return Object.getOwnPropertyDescriptor(value, 'toJSON')?.enumerable === false ? ['toJSON'] : []
+  const indexes = ArrayBuffer.isView(value) && 'length' in value ? Number(value.length) : 0
+  if (indexes > MOST_INDEXES || (indexes > 0 && [kind, 'Buffer'].includes(classOf(value)))) return []
+  const fields = Object.keys(value)
+  if (kind !== 'Object' && fields.length > indexes) return fields.slice(indexes)
+  const names = Object.getOwnPropertyNames(value)
+  if (names.length === fields.length) return []
+  return names.filter((name) => !NO_CONTENT.has(name) && !Object.prototype.propertyIsEnumerable.call(value, name))
+}
+
+function droppedOfError(error: Error, keepsFields: boolean): readonly string[] {
   const dropped = Object.entries(Object.getOwnPropertyDescriptors(error)).filter(([name, { enumerable, value }]) => {
     if (ERROR_FIELDS.has(name)) return name === 'errors' && enumerable && error.name !== 'AggregateError'
     return enumerable ? !keepsFields : typeof value !== 'function' && !name.startsWith('_')
   })
-  return (dropped.find(([name]) => name === 'code') ?? dropped[0])?.[0]
+  return dropped.some(([name]) => name === 'code') ? ['code'] : dropped.map(([name]) => name)
 }

@@ -1,4 +1,4 @@
-/** Refuses objects that would lose all their content, and warns of those that may lose a part (decision 106). */
+/** Refuses objects that would lose some of their state, and warns of those that may (decision 106). */
 
 import { RecentNames } from '../collection/recent-names.ts'
 import { messageOf, TroupeError } from '../error.ts'
@@ -11,7 +11,7 @@ const SAMPLE_EVERY = 251
 const SHAPES = 1024
 
 interface LossRules {
-  /** Whether a total loss is only a warning, too. */
+  /** Whether each loss is only a warning. */
   readonly isLenient: boolean
   /** Says which objects are replaced. A codec that has this also keeps the fields of errors. */
   readonly standIns: { standInFor(value: object): string | undefined } | undefined
@@ -33,7 +33,7 @@ export class LossCheck {
   /** Whether `report` would say anything about this object itself. */
   doubts(value: object): boolean {
     const loss = this.#hidden.lossOf(value, false)
-    return loss !== undefined && (loss.isTotal === true || !this.#warned.get(this.#hidden.idOf(value) + loss.what))
+    return loss !== undefined && (loss.isRefused === true || !this.#warned.get(this.#hidden.idOf(value) + loss.what))
   }
 
   /** A faster `doubts` for an object without a class. @param key any of its `size` enumerable keys */
@@ -68,26 +68,28 @@ export class LossCheck {
     for (const [value, path] of places) {
       if (standIns?.standInFor(value) !== undefined) continue
       const loss = this.#hidden.lossOf(value, standIns !== undefined)
-      if (loss?.isTotal === true && !isLenient) throw refusal(path, `would lose ${loss.what}`, { value, path })
+      if (loss?.isRefused === true && !isLenient) throw refusal(path, `would lose ${loss.what}`, { value, path })
       if (loss !== undefined) found.push([value, path, loss.what])
-      if (loss?.isTotal === true) continue
+      if (loss?.isRefused === true) continue
       for (const [step, part] of partsOf(value, standIns !== undefined))
         if (isObject(part) && !places.has(part)) places.set(part, path + step)
     }
     for (const [value, path, what] of found) this.#note(value, path, what, remedyFor(value))
   }
 
-  /** Does what `JSON.stringify` does, and warns of objects that it empties. */
-  stringify(root: unknown, replace?: Replacer): string {
+  /** Does what `JSON.stringify` does, but refuses or reports the objects that lose content. */
+  stringify(root: unknown, isLenient = false, replace?: Replacer): string {
     const paths = new Map<object, string>()
     const look = (holder: object, key: string, part: unknown): unknown => {
       if (!isObject(part) && typeof part !== 'bigint') return part
       const path = pathOf(paths.get(holder), holder, key)
       if (typeof part === 'bigint') throw refusal(path, 'is a BigInt, which JSON does not have')
       paths.set(part, path)
-      const what = this.#hidden.lossInJson(part)
-      if (what !== undefined)
-        this.#note(part, path, `${what} in JSON`, 'Replace it with plain data, or give it a `toJSON`')
+      const loss = this.#hidden.lossInJson(part)
+      if (loss?.isRefused === true && !isLenient)
+        throw refusal(path, `would lose ${loss.what} in JSON`, { value: part, path })
+      if (loss !== undefined)
+        this.#note(part, path, `${loss.what} in JSON`, 'Replace it with plain data, or give it a `toJSON`')
       return part
     }
     return JSON.stringify(root, function (this: Record<string, unknown>, key: string, json: unknown) {
@@ -96,9 +98,9 @@ export class LossCheck {
   }
 
   /** Returns the value as it comes back from JSON. One that has no JSON at all, such as undefined, stays as it is. */
-  throughJson(value: unknown): unknown {
+  throughJson(value: unknown, isLenient?: boolean): unknown {
     try {
-      const text: string | undefined = this.stringify(value)
+      const text: string | undefined = this.stringify(value, isLenient)
       return text === undefined ? value : JSON.parse(text)
     } catch (cause) {
       if (cause instanceof TroupeError) throw cause

@@ -58,8 +58,8 @@ export interface Reply {
 const ESCAPE = '\0'
 
 /** Writes JSON, so that `toJSON` applies as for local clients, but keeps bytes and dates. */
-export function pack(value: unknown, losses: LossCheck): string {
-  return losses.stringify(value, function (this: Record<string, unknown>, key: string, json: unknown) {
+export function pack(value: unknown, losses: LossCheck, isLenient = true): string {
+  return losses.stringify(value, isLenient, function (this: Record<string, unknown>, key: string, json: unknown) {
     const own = this[key]
     if (typeof own === 'object' && types.isDate(own)) return `${ESCAPE}d${own.getTime()}`
     if (typeof json === 'string') return json.startsWith(ESCAPE) ? `${ESCAPE}s${json}` : json

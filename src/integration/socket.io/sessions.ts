@@ -236,7 +236,7 @@ export class SocketSessions {
 
   #stateOf({ rooms, data }: IoSocket): string {
     try {
-      const state = pack({ rooms: [...rooms], data }, this.#losses)
+      const state = pack({ rooms: [...rooms], data }, this.#losses, false)
       if (state.length <= MOST_STATE) return state
       throw new TroupeError(
         'TOO_LARGE',

@@ -51,7 +51,7 @@ export type FromThread =
 /** Copies values by Troupe's rules, because `postMessage` would drop their hidden content in silence. */
 export class Exchange {
   readonly #losses = new LossCheck((message) => process.emitWarning(message, { code: 'CONTENT_DROPPED' }))
-  readonly values: ValueCodec = new ValueCodec(undefined, 2 ** 30, { losses: this.#losses, isLenient: true })
+  readonly values: ValueCodec = new ValueCodec(undefined, 2 ** 30, { losses: this.#losses })
   readonly #errors = codecForErrors(this.values)
   /** In a thread, the present job, whose rules apply to results. */
   job: Pick<Job, 'values'> | undefined

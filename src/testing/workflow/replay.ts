@@ -104,7 +104,7 @@ async function replayOne(ports: TestPorts, definition: WorkflowDefinition, run: 
   for (const record of run.records) history.add(record)
   const replay = new Replay({
     definition,
-    values: new RunValues(codecOf()).within(definition),
+    values: new RunValues(codecOf()).for(definition),
     id: run.id,
     head: run.head,
     history,

@@ -25,14 +25,14 @@ export class Wire extends PeerLink<Pending, ActorCall> {
 
   constructor(codec: ValueCodec, program: string) {
     super()
-    this.#codec = codec.lenient
+    this.#codec = codec
     this.#program = program
   }
 
   /** Encodes an exit reason. A reason that cannot be encoded, or has no room, is replaced by an error that describes it. */
   encodeReason(reason: ExitReason): Uint8Array {
     try {
-      const content = this.#codec.encode(reason)
+      const content = this.#codec.lenient.encode(reason)
       if (this.hasRoomFor(content)) return content
     } catch {
       // Go on with the description.

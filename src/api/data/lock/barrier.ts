@@ -181,7 +181,7 @@ async function keep<Result>(
 
 function storable({ codec }: HandleParts, result: unknown): { readonly result?: unknown } {
   try {
-    return codec.decode(codec.lenient.encode({ result })) as object
+    return codec.decode(codec.encode({ result })) as object
   } catch {
     return {}
   }

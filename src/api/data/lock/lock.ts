@@ -10,6 +10,7 @@ import type { AcquireOptions, CallOptions, Fence, Hold, LockStatus, Locks } from
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, type Checked, checkedCall, NO_OPTIONS } from '../call.ts'
 import { checkBound, checkKey, checkKeyOf, checkValue } from '../key.ts'
+import type { Definitions } from '../map/definitions.ts'
 import type { MapDefinition } from '../map/map.ts'
 import type { Trimmer } from '../map/trimmer.ts'
 import type { WriteQueues } from '../map/write-queue.ts'
@@ -230,7 +231,12 @@ export async function useHeld<Held extends AsyncDisposable, Result>(
 }
 
 export async function openLease(
-  parts: { readonly trimmer: Pick<Trimmer, 'written'>; readonly writes: WriteQueues } & LockParts & TimePorts,
+  parts: {
+    readonly trimmer: Pick<Trimmer, 'written'>
+    readonly writes: WriteQueues
+    readonly definitions?: Pick<Definitions, 'use'> | undefined
+  } & LockParts &
+    TimePorts,
   given: CallOptions<Duration> & { readonly ttl?: Duration },
 ): Promise<Lease> {
   const options = checkedCall('troupe.lease', given, LEASE_OPTIONS)
@@ -253,8 +259,12 @@ export async function openLease(
       const { name, schema } = map
       const codec = parts.codec.for(map)
       const encode = (valid: unknown): Uint8Array => codec.encode(valid)
-      const put = (bytes: Uint8Array, left: CallOptions): Promise<void> =>
-        lease.set(name, key, bytes, left).finally(() => parts.trimmer.written(map))
+      const put = (bytes: Uint8Array, options: CallOptions): Promise<void> => {
+        const send = (left: CallOptions): Promise<void> => lease.set(name, key, bytes, left)
+        return (parts.definitions?.use(map)?.call(options, send) ?? send(options)).finally(() =>
+          parts.trimmer.written(map),
+        )
+      }
       const bytes =
         schema === undefined ? encode(value) : whenValid({ schema, codec }, value, `the value for '${key}'`, encode)
       return parts.writes.enter({ map: name, key, value: bytes, options: setOptions, hasSteps: true }, parts, put)

@@ -33,12 +33,12 @@ export const ENTITY_PREFIX = 'troupe/entity/'
 
 /**
  * The topic of an entry in the catalogue. An entry names maps with the same short name.
- * - `defined`: the maps that have a `ttl` or a `limit`, or that a conversion has filled.
- * - `used`: empty maps that running programs use, although another map of the name has keys. The entry expires.
+ * - `defined`: the maps that have a `ttl` or a `limit`, or that a conversion has filled. If the engine
+ *   cannot list maps, those with a placement.
  * - `accepted`: the maps that share the name on purpose.
  * - `converting`: a conversion that has not ended; see {@link Converting}.
  */
-export type Topic = 'defined' | 'used' | 'accepted' | 'converting'
+export type Topic = 'defined' | 'accepted' | 'converting'
 
 export function catalogueOf<Value = readonly KnownMap[]>(opener: MapOpener): TroupeMap<Value> {
   return opener.map(defineMap(CATALOGUE)) as TroupeMap<Value>
@@ -81,6 +81,11 @@ export function mapWords({ name, kind }: MapIdentity): string {
   return kind === 'strong' ? name : `${name} --kind ${kind}`
 }
 
+/** Like `mapWords`, but never a short name, which can mean any map of that name. */
+export function fullWords(map: MapIdentity): string {
+  return map.kind === 'strong' && !map.name.includes('@') ? `${map.name}@+hash` : mapWords(map)
+}
+
 /** The entry of the topic `converting`. */
 export interface Converting {
   readonly from: MapIdentity
@@ -97,9 +102,8 @@ export interface Converting {
 
 /** Returns the command line that moves the keys of one map to another. */
 export function convertCommand({ from, to }: Pick<Converting, 'from' | 'to'>): string {
-  const { name, placement = '+hash' } = placeOf(to.name)
-  const source = from.kind === 'strong' && from.name === name ? `${name}@+hash` : mapWords(from)
+  const { placement = '+hash' } = placeOf(to.name)
   const place = placement.startsWith('+') ? `--sharding ${placement.slice(1)}` : `--placement ${placement}`
   const target = to.kind === 'strong' ? place : `--to-kind ${to.kind}`
-  return `troupe map convert ${source} ${target}${from.kind === 'strong' && to.kind === 'strong' ? '' : ' --stopped'}`
+  return `troupe map convert ${fullWords(from)} ${target}${from.kind === 'strong' && to.kind === 'strong' ? '' : ' --stopped'}`
 }

@@ -1,28 +1,19 @@
 /**
- * Compares the definitions that a program uses with the maps of the cluster, in the background. Warns of a definition
- * that hides keys, and stores its `ttl` and `limit` for tools. Writes nothing for any other definition.
+ * Gives each definition that a program uses its gate, and compares it with the maps of the cluster in the background. Warns
+ * of namesakes that both have keys, and stores the `ttl` and `limit` for tools.
  */
 
 import { defined } from '../../../base/argument.ts'
 import { pauseLength } from '../../../base/backoff.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
+import type { Millis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { isTransient } from '../../../call/retry.ts'
 import { allEnded } from '../../../call/steps.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
-import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { outside } from '../../../contract/middleware/within.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
-import {
-  catalogueOf,
-  entryKey,
-  isOwnMap,
-  isSameMap,
-  type KnownMap,
-  type MapOpener,
-  readTopic,
-  shortName,
-} from './catalogue.ts'
+import { catalogueOf, entryKey, isOwnMap, isSameMap, type KnownMap, readTopic, shortName } from './catalogue.ts'
+import { Gate, type GatePorts } from './gate.ts'
 import { listMaps } from './listing.ts'
 import { byShortName, HIDDEN_KEYS, hiddenBy, hidingText } from './namesakes.ts'
 
@@ -33,28 +24,16 @@ const MOST_ENTRIES = 10_000
 /** The pauses between the rounds of a program, while definitions keep coming or the cluster does not answer. */
 const PAUSES = { firstMs: 20, longestMs: 10_000 }
 const LEAST_PAUSE_MS: Millis = 500
-/** How long the entry of an empty map that hides keys outlasts its last renewal. */
-const USED_MS: Millis = 30_000
 const CALL = { timeout: 5000 }
 
-export interface DefinitionPorts extends TimePorts {
-  readonly driver: CompleteDriver
-  readonly opener: MapOpener
+export interface DefinitionPorts extends GatePorts {
   readonly log: Log
-  readonly closed: AbortSignal
 }
 
 export type UsedDefinition = { readonly name: string } & (
   | { readonly consensus: 'paxos' }
   | { readonly consistency: 'strong' | 'eventual' }
 )
-
-/** A definition whose comparison has not ended. */
-interface Use {
-  readonly map: KnownMap
-  isWarned: boolean
-  isStored: boolean
-}
 
 /** The maps with keys by their short names, and the size of the catalogue. */
 interface Survey {
@@ -71,8 +50,13 @@ export function knownMap(definition: UsedDefinition): KnownMap {
 
 export class Definitions {
   readonly #ports: DefinitionPorts
-  readonly #seen = { strong: new Set<string>(), eventual: new Set<string>(), paxos: new Set<string>() }
-  readonly #open = new Set<Use>()
+  readonly #seen = {
+    strong: new Map<string, Gate>(),
+    eventual: new Map<string, Gate>(),
+    paxos: new Map<string, Gate>(),
+  }
+  /** The definitions whose comparison has not ended. */
+  readonly #open = new Set<KnownMap>()
   #left = MOST_MAPS
   #isRunning = false
   /** Ends the present pause, because a new definition has come. */
@@ -83,21 +67,25 @@ export class Definitions {
     ports.closed.addEventListener('abort', () => this.#wake?.abort(), { once: true })
   }
 
-  /** Notes that the program uses a definition. The first one of each map counts. */
-  use(definition: UsedDefinition): void {
+  /** Notes that the program uses a definition. The first one of each map counts. Returns the gate, while calls need it. */
+  use(definition: UsedDefinition): Gate | undefined {
     const { name } = definition
     const seen = this.#seen['consensus' in definition ? 'paxos' : definition.consistency]
-    if (seen.has(name) || 'isOfTool' in definition) return
+    const known = seen.get(name)
+    if (known?.isFree === true || 'isOfTool' in definition || isOwnMap(name)) return undefined
+    if (known !== undefined) return known
     if (this.#left === 0) {
       this.#ports.log.limits.reached('definitions')
-      return
+      return undefined
     }
-    seen.add(name)
+    const map = knownMap(definition)
+    const gate = new Gate(map, this.#ports)
+    seen.set(name, gate)
     this.#left--
-    if (isOwnMap(name)) return
-    this.#open.add({ map: knownMap(definition), isWarned: false, isStored: false })
+    this.#open.add(map)
     if (this.#isRunning) this.#wake?.abort()
     else void outside(this.#ports, () => this.#run())
+    return gate
   }
 
   async #run(): Promise<void> {
@@ -120,10 +108,11 @@ export class Definitions {
   async #round(): Promise<void> {
     const uses = [...this.#open]
     try {
+      if (this.#ports.driver.maps.list === undefined) return await this.#storePlaced(uses)
       const all = await listMaps(
         this.#ports.driver,
         { ...CALL, enough: MOST_ENTRIES },
-        uses.map(({ map }) => shortName(map.name)),
+        uses.map((map) => shortName(map.name)),
       )
       const survey = { maps: byShortName(all), entries: all.find(({ name }) => name === CATALOGUE)?.keys ?? 0 }
       if (survey.entries >= MOST_ENTRIES) await this.#prune(survey)
@@ -134,48 +123,47 @@ export class Definitions {
     }
   }
 
-  async #compare(use: Use, survey: Survey): Promise<void> {
-    const isHidingUnseen = await this.#warn(use, survey)
-    const { ttl, limit } = use.map
+  async #compare(map: KnownMap, survey: Survey): Promise<void> {
+    const { ttl, limit } = map
     const hasLifetime = ttl !== undefined || limit !== undefined
     // An empty cluster must stay empty, so that a backup can be restored into it.
     if (hasLifetime && survey.maps.size === 0) return
-    if (!use.isStored && (hasLifetime || survey.entries > 0)) await this.#store(use.map, survey)
-    use.isStored = true
-    if (!isHidingUnseen) this.#open.delete(use)
+    if (hasLifetime || survey.entries > 0) await this.#store(map, survey)
+    await this.#warn(map, survey)
+    this.#open.delete(map)
   }
 
-  /** Returns whether the map hides keys and has none itself. The list of maps does not show that, so an entry does. */
-  async #warn(use: Use, { maps }: Survey): Promise<boolean> {
-    const { map } = use
+  /** Without a list of maps, a later definition finds a placement only in the catalogue. */
+  async #storePlaced(maps: readonly KnownMap[]): Promise<void> {
+    for (const map of maps) {
+      const { name, kind } = map
+      if (/@[^+]/.test(name)) await this.#add({ name, kind })
+      this.#open.delete(map)
+    }
+  }
+
+  /** Two namesakes that both have keys go on working, so only the log can tell of them. */
+  async #warn(map: KnownMap, { maps }: Survey): Promise<void> {
     const namesakes = maps.get(shortName(map.name)) ?? []
-    if (hiddenBy(map, namesakes, []).length === 0) return false
+    if (namesakes.length < 2 || !namesakes.some((other) => isSameMap(other, map))) return
     const catalogue = catalogueOf(this.#ports.opener)
     const hidden = hiddenBy(map, namesakes, (await catalogue.get(entryKey('accepted', map.name), CALL))?.value ?? [])
-    if (hidden.length === 0) return false
+    if (hidden.length === 0) return
     const details = { map: map.name, kind: map.kind }
-    if (!use.isWarned)
-      this.#ports.log.add({
-        level: 'warn',
-        module: 'map',
-        code: HIDDEN_KEYS,
-        message: hidingText(map, hidden),
-        details,
-      })
-    use.isWarned = true
-    if (namesakes.some((other) => isSameMap(other, map))) return false
-    await catalogue.set(entryKey('used', map.name), [map], { ...CALL, ttl: USED_MS })
-    return true
+    this.#ports.log.add({ level: 'warn', module: 'map', code: HIDDEN_KEYS, message: hidingText(map, hidden), details })
   }
 
   /** Makes the catalogue say what the definition says. Writes only if it differs. */
   async #store(map: KnownMap, { entries }: Survey): Promise<void> {
-    const catalogue = catalogueOf(this.#ports.opener)
-    const key = entryKey('defined', map.name)
-    const stored = (await catalogue.get(key, CALL))?.value
+    const stored = (await catalogueOf(this.#ports.opener).get(entryKey('defined', map.name), CALL))?.value
     if (lifetimeText(stored?.find((other) => isSameMap(other, map))) === lifetimeText(map)) return
     if (stored === undefined && entries >= MOST_ENTRIES) return this.#ports.log.limits.reached('definitions')
-    await catalogue.update(key, (maps = []) => [...maps.filter((other) => !isSameMap(other, map)), map], CALL)
+    await this.#add(map)
+  }
+
+  async #add(map: KnownMap): Promise<void> {
+    const change = (maps: readonly KnownMap[] = []): KnownMap[] => [...maps.filter((one) => !isSameMap(one, map)), map]
+    await catalogueOf(this.#ports.opener).update(entryKey('defined', map.name), change, CALL)
   }
 
   /** Removes the entries of names without keys. */

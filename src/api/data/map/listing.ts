@@ -2,10 +2,20 @@
 
 import { defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { CallOptions, MapLimit, MapSize } from '../../../contract/contract.ts'
+import { DIRECTORY_PLACEMENT, HASH_RANGE_PLACEMENT, RANGE_PLACEMENT } from '../../../base/key/ranged-name.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { CallOptions, MapLimit, MapSize, Maps, ReadOptions } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
-import { isSameMap, type MapOpener, readTopic, shortName } from './catalogue.ts'
+import {
+  catalogueOf,
+  entryKey,
+  isSameMap,
+  type MapIdentity,
+  type MapOpener,
+  readTopic,
+  shortName,
+} from './catalogue.ts'
 
 /** A map with the number of its keys. */
 export interface NamedMap extends MapSize {
@@ -36,7 +46,7 @@ export async function describeMaps(
 /** @param registers the only names of Paxos maps that matter. Default: all, whose list reads each of their keys. */
 export async function listMaps(
   driver: CompleteDriver,
-  { enough, ...options }: CallOptions & { readonly enough?: number },
+  { enough, ...options }: ReadOptions & { readonly enough?: number },
   registers?: readonly string[],
 ): Promise<readonly NamedMap[]> {
   const { name, maps } = driver
@@ -50,6 +60,31 @@ export async function listMaps(
     ),
   ])
   return [...ofKind('strong', strong), ...ofKind('eventual', eventual), ...ofKind('paxos', paxos)]
+}
+
+/** Asks the nearest replicas, which need no majority. False can also mean that they have not answered. */
+export async function hasKeys(maps: Maps, map: string, timeout: Millis): Promise<boolean> {
+  const first = { read: 'local', timeout, reverse: false, limit: 1, onMissing: (): void => {} } as const
+  try {
+    for await (const _ of maps.scan(map, { from: '', until: '' }, first)) return true
+  } catch (error) {
+    if (!isTroupeError(error, 'CONVERTED', 'OVERLOADED')) throw error
+  }
+  return false
+}
+
+/** Finds the maps of a name that have keys, without a list. Only the catalogue knows their placements then. */
+export async function probeMaps(
+  { maps }: CompleteDriver,
+  opener: MapOpener,
+  name: string,
+  options: { readonly timeout: Millis },
+): Promise<readonly MapIdentity[]> {
+  const known = (await catalogueOf(opener).get(entryKey('defined', name), options))?.value ?? []
+  const sharded = [HASH_RANGE_PLACEMENT, RANGE_PLACEMENT, DIRECTORY_PLACEMENT].map((each) => `${name}@${each}`)
+  const names = [...new Set([name, ...sharded, ...known.map((map) => map.name)])]
+  const found = await Promise.all(names.map((each) => hasKeys(maps, each, options.timeout)))
+  return names.filter((_, at) => found[at]).map((each) => ({ name: each, kind: 'strong' }))
 }
 
 /** Finds the Paxos maps with these names that have keys. It does not count beyond the first key. */

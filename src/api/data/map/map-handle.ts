@@ -39,6 +39,7 @@ import { checkKeyOf, checkValue, rangeOf } from '../key.ts'
 import { type StandardSchema, unreadable, validate, whenValid } from '../schema.ts'
 import { orderlyEnd } from '../stream.ts'
 import { type CallEnd, endOfCall, isPromise, within } from '../waiting.ts'
+import { DroppedFields } from './dropped-fields.ts'
 import { checkedTtl, expiryOf } from './expiry.ts'
 import { deleteMany, type Encoded, getMany, setMany } from './many.ts'
 import type {
@@ -375,8 +376,12 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
         const found = handed ?? guess
         const left = this.#remaining(options, end, conflict)
         const attempt = async (): Promise<Changed<Value> & { readonly current: Versioned<Value> | undefined }> => {
-          const current = await (found === undefined ? this.get(key, left) : this.#versioned(key, found, end))
-          const changed = await this.#changedValue(key, change(current?.value), { ...end, slot, held })
+          const stored = found ?? (await this.#stored(key, left))
+          const current = await this.#versioned(key, stored, end)
+          const dropped =
+            this.#schema && stored.value && new DroppedFields(this.#schema, this.#codec, key, stored.value)
+          dropped?.note(current?.value)
+          const changed = await this.#changedValue(key, change(current?.value), { ...end, slot, held }, dropped)
           return { ...changed, current }
         }
         // An error that comes from a guess does not count, because the key may have another value.
@@ -525,11 +530,18 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     return this.#parts.updates.enter(`${this.name}\0${key}`, (slot) => within(slot, what, end, this.#parts))
   }
 
+  #stored(key: string, options: CallOptions): Promise<StoredValue | Absent> {
+    const { onPartition } = this.#definition
+    const read = onPartition === 'refuse' ? options : { ...options, onPartition }
+    return this.#maps.get(this.name, key, read).catch(rethrowing(options.signal))
+  }
+
   /** Waits for the result of `change`, within the time of the call. */
   async #changedValue(
     key: string,
     made: Input | PromiseLike<Input>,
     end: CallEnd & { readonly slot: UpdateSlot; readonly held: HeldLine },
+    dropped: DroppedFields | undefined,
   ): Promise<Changed<Value>> {
     const { clock, scheduler } = this.#parts
     // The function may itself wait for a later write of its key.
@@ -546,7 +558,9 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
         )
       // Without a schema, Input and Value are one type, which only the definition's signature knows.
       const use = (valid: unknown): Changed<Value> => ({ value: valid as Value, bytes: this.#encode(key, valid) })
-      return await this.#inTime(this.#checked(key, value, use), end)
+      const changed = await this.#inTime(this.#checked(key, value, use), end)
+      if (dropped?.isEmpty !== false) return changed
+      return { ...changed, bytes: await this.#inTime(dropped.keep(value, changed.bytes), end) }
     } finally {
       timer?.cancel()
     }

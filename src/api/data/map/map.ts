@@ -573,7 +573,8 @@ export interface TroupeMap<Value, Input = Value> {
    * nothing but compute.
    *
    * The function `change` may be asynchronous. If it throws, nothing is changed. It must not return `undefined`, so
-   * that a forgotten `return` erases nothing; use `delete` to remove a key.
+   * that a forgotten `return` erases nothing; use `delete` to remove a key. Stored fields that the schema does not
+   * know stay. If their place in the next value is not clear, the call fails with `VERSION_SKEW`.
    *
    * The `timeout` and `signal` of `update` cover all attempts together. When they end the call, a later result of
    * `change` is not written. Later writes of the key within this program wait for the update. A slow `change` delays them

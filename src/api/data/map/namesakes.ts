@@ -5,6 +5,7 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import {
   type Converting,
   convertCommand,
+  fullWords,
   isOwnMap,
   isSameMap,
   type MapIdentity,
@@ -14,7 +15,7 @@ import {
 } from './catalogue.ts'
 import type { MapLister } from './find-map.ts'
 
-/** The code of the warning about a definition that hides keys. */
+/** The code of the warning about namesakes that both have keys. */
 export const HIDDEN_KEYS = 'HIDDEN_KEYS'
 /** The most names that a report has. */
 const MOST_PROBLEMS = 20
@@ -45,20 +46,19 @@ export function hiddenBy(
 
 export function hidingText(map: MapIdentity, hidden: readonly MapIdentity[]): string {
   const [from = map] = hidden
-  const cause = `a program defines the map ${mapWords(map)}, and so does not see the keys of ${hidden.map(mapWords).join(' and ')}`
+  const cause = `this program defines the map ${mapWords(map)}, and so does not see the keys of ${hidden.map(mapWords).join(' and ')}`
   const remedy = `Restore the former kind, sharding and placement, or move the keys with \`${convertCommand({ from, to: map })}\``
-  return `${cause}. ${remedy}. ${acceptText(map)}`
+  return `${cause}. ${remedy}. ${acceptText(fullWords(map))}`
 }
 
-function acceptText({ name }: MapIdentity): string {
-  return `If the maps share their name on purpose, run \`troupe map accept ${shortName(name)}\`.`
+function acceptText(words: string): string {
+  return `If the maps share their name on purpose, run \`troupe map accept ${words}\`.`
 }
 
 /** Finds the conversions that have not ended, and the names whose keys some program does not see. */
 export async function findNameProblems(lister: MapLister, options: CallOptions): Promise<readonly NameProblem[]> {
-  const [maps, used, accepted, converting] = await Promise.all([
+  const [maps, accepted, converting] = await Promise.all([
     lister.cluster.maps(options),
-    readTopic(lister, 'used', options),
     readTopic(lister, 'accepted', options),
     readTopic<Converting>(lister, 'converting', options),
   ])
@@ -68,23 +68,15 @@ export async function findNameProblems(lister: MapLister, options: CallOptions):
   })
   const hidings = [...byShortName(maps)].flatMap(([name, namesakes]): readonly NameProblem[] => {
     if (isOwnMap(name) || converting.has(name)) return []
-    const message = problemOf(namesakes, used.get(name) ?? [], accepted.get(name) ?? [])
+    const message = problemOf(namesakes, accepted.get(name) ?? [])
     return message === undefined ? [] : [{ code: HIDDEN_KEYS, message }]
   })
   return [...conversions, ...hidings].slice(0, MOST_PROBLEMS)
 }
 
-function problemOf(
-  namesakes: readonly MapIdentity[],
-  used: readonly MapIdentity[],
-  accepted: readonly MapIdentity[],
-): string | undefined {
-  const hides = (map: MapIdentity): boolean => hiddenBy(map, namesakes, accepted).length > 0
-  const twin = namesakes.find(hides)
-  if (twin === undefined) {
-    const empty = used.find(hides)
-    return empty && hidingText(empty, hiddenBy(empty, namesakes, accepted))
-  }
+function problemOf(namesakes: readonly MapIdentity[], accepted: readonly MapIdentity[]): string | undefined {
+  const twin = namesakes.find((map) => hiddenBy(map, namesakes, accepted).length > 0)
+  if (twin === undefined) return undefined
   const cause = `the maps ${namesakes.map(mapWords).join(' and ')} have the same name, and each definition sees only its own keys`
-  return `${cause}. Move them to the present definition with \`troupe map convert\`. ${acceptText(twin)}`
+  return `${cause}. Move them to the present definition with \`troupe map convert\`. ${acceptText(shortName(twin.name))}`
 }

@@ -3,14 +3,13 @@
 import { checkIntegerOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Duration } from '../../../base/duration.ts'
 import { publicCalls } from '../../../call/public-call.ts'
-import type { CallOptions, StoredValue } from '../../../contract/contract.ts'
+import type { CallOptions, Maps, StoredValue } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, callOf, checkedCall, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound, checkKey, checkValue, endOfPrefix } from '../../data/key.ts'
 import type { EntityCollection, EntityIdsOptions, InspectedEntity } from '../definition/collection.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { Order } from '../run/request.ts'
 import { readState } from '../state/journal.ts'
-import type { PlacementCheck } from '../state/placement.ts'
 import { decodeRecord, isPresent } from '../state/record.ts'
 import type { StateParts } from '../state/stored.ts'
 import type { Caller } from './handle.ts'
@@ -25,14 +24,10 @@ export class StoredEntities implements EntityCollection {
   readonly #definition: EntityDefinition
   readonly #parts: StateParts
   readonly #caller: Caller
-  readonly #placement: PlacementCheck
+  readonly #maps: Maps
 
-  constructor(
-    definition: EntityDefinition,
-    parts: StateParts & { readonly placement: PlacementCheck },
-    caller: Caller,
-  ) {
-    this.#placement = parts.placement
+  constructor(definition: EntityDefinition, parts: StateParts & { readonly gatedMaps: Maps }, caller: Caller) {
+    this.#maps = parts.gatedMaps
     this.#definition = definition
     this.#parts = parts
     this.#caller = caller
@@ -47,8 +42,7 @@ export class StoredEntities implements EntityCollection {
     const scan = { ...callOf(options), reverse: false, limit: Number.POSITIVE_INFINITY }
     let left = limit
     if (left === 0) return
-    await this.#placement.pass()
-    for await (const { key, value } of this.#parts.driver.maps.scan(this.#definition.map, range, scan)) {
+    for await (const { key, value } of this.#maps.scan(this.#definition.map, range, scan)) {
       // Skip the record of a deleted entity, which may remain for a while to answer repeated calls.
       if (!isPresent(decodeRecord(value))) continue
       yield key
@@ -63,7 +57,7 @@ export class StoredEntities implements EntityCollection {
   async inspect(id: string, given: CallOptions<Duration> = NO_OPTIONS): Promise<InspectedEntity | undefined> {
     const options = checkedCall('entities.inspect', given, CALL_OPTIONS)
     checkKey(id)
-    const found = await this.#placement.load(id, callOf(options))
+    const found = await this.#maps.get(this.#definition.map, id, callOf(options))
     return found.value === undefined ? undefined : this.#inspected(id, found)
   }
 

@@ -15,7 +15,6 @@ import type { OwnedShard, Residents } from '../owner/owned-shard.ts'
 import { EntityNetwork } from '../peer/network.ts'
 import type { AsyncContexts } from '../run/context.ts'
 import type { EntityRun } from '../run/run.ts'
-import { PlacementCheck } from '../state/placement.ts'
 import { StoredEntities } from './collection.ts'
 import type { AnyHandle } from './handle.ts'
 import { EntityRouter } from './router.ts'
@@ -145,10 +144,11 @@ export class Entities implements Working {
         `two definitions of entity '${definition.name}' are in use: share one definition`,
       )
     }
+    const gate = this.#parts.definitions?.use({ name: definition.map, consistency: 'strong' })
     const parts = {
       ...this.#parts,
       residentsOf: this.#kind.residentsOf,
-      placement: new PlacementCheck(definition, this.#parts.driver.maps),
+      gatedMaps: (gate?.driver() ?? this.#parts.driver).maps,
       nextTime: (cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis) =>
         this.#next(cron, after),
       call: (called: EntityDefinition, id: string, run: EntityRun) => this.handle(called, id, run),
@@ -156,7 +156,6 @@ export class Entities implements Working {
     const router = outside(parts, () => new EntityRouter(definition, parts, this.#network))
     this.join()
     this.#routers.set(definition.name, router)
-    this.#parts.definitions?.use({ name: definition.map, consistency: 'strong' })
     return router
   }
 

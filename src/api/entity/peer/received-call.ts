@@ -92,7 +92,7 @@ export class ReceivedCall implements Request, Abortable {
   }
 
   resolve(result: unknown): void {
-    this.answer(this.#parts.codec.lenient.encode(result))
+    this.answer(this.#parts.codec.encode(result))
   }
 
   answer(encoded: Uint8Array): void {

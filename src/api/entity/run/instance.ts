@@ -16,7 +16,6 @@ import { tracedEffects } from '../../message/settlement.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, findParts, freeze, frozenCopy, type GivenObjects, type View } from '../state/frozen.ts'
 import { readState } from '../state/journal.ts'
-import type { PlacementCheck } from '../state/placement.ts'
 import { type EntityRecord, isPresent, isStored, KEEP_MS, STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
 import {
   type Found,
@@ -52,7 +51,11 @@ const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
 export interface EntityShard {
   readonly definition: EntityDefinition
   readonly parts: RunParts &
-    TimePorts & { readonly driver: CompleteDriver; readonly codec: ValueCodec; readonly placement: PlacementCheck }
+    TimePorts & {
+      readonly driver: CompleteDriver
+      readonly codec: ValueCodec
+      readonly gatedMaps: CompleteDriver['maps']
+    }
   /** Commits changes under the lock by which this program owns the entity. */
   readonly commits: GroupCommit
   /** Whether this program certainly still has the lock, so that no other one runs the entity. */
@@ -227,7 +230,7 @@ export class Instance implements Before {
   }
 
   #pass(request: Request, result: unknown): void {
-    const reply = copyFor(request, result, this.#shard.parts.codec.for(this.definition).lenient)
+    const reply = copyFor(request, result, this.#shard.parts.codec.for(this.definition))
     if (this.#shard.isHeld) pass(request, reply)
     else request.moved()
   }
@@ -280,7 +283,7 @@ export class Instance implements Before {
       run.end()
       handlers?.ended('entity', name, clock.now() - began, false)
       began = undefined
-      const reply = copyFor(request, result, this.#shard.parts.codec.for(this.definition).lenient)
+      const reply = copyFor(request, result, this.#shard.parts.codec.for(this.definition))
       const next = run.nextState()
       const emitted = run.hasEffects ? tracedEffects(this.#shard.parts.tracer, await run.effects()) : NO_EFFECTS
       const change = this.#change(run, next, emitted, reply)
@@ -445,7 +448,7 @@ export class Instance implements Before {
     if (this.#quarantine !== undefined && clock.now() < this.#quarantine.until)
       return Promise.reject(this.#quarantine.error)
     const forgotten = this.#forgotten
-    this.#loading ??= parts.placement.load(this.id, NO_OPTIONS).then(
+    this.#loading ??= parts.gatedMaps.get(this.definition.map, this.id, NO_OPTIONS).then(
       (found) => this.#take(found, forgotten === this.#forgotten),
       (error: unknown) => this.#notLoaded(error, forgotten === this.#forgotten),
     )

@@ -113,7 +113,7 @@ export class RunState {
     if (this.#isGone) return { state: NOTHING, view: undefined }
     if (!this.#hasState) return undefined
     if (this.#events !== undefined) {
-      const snapshot = (): Uint8Array => codec.lenient.encode(state)
+      const snapshot = (): Uint8Array => codec.encode(state)
       const bytes = this.isDestroyed ? snapshot() : withEvents(this.#former.encodedState, this.#events, snapshot)
       return { state: bytes, view: { state, isTree: false } }
     }

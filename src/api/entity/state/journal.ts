@@ -30,7 +30,8 @@ export function readState(
   codec: ValueCodec,
 ): unknown {
   const [snapshot = stored.state, ...events] = partsOf(stored.state)
-  const rules = codec.for({ values })
+  // The events are stored, so their state must load.
+  const rules = codec.for({ values }).lenient
   const first = codec.decode(snapshot)
   const isOld = stored.version < version && upgrade !== undefined
   const state = isOld ? rules.convert(nextState(upgrade(first as never, stored.version), '`upgrade`', name)) : first

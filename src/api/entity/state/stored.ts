@@ -107,7 +107,7 @@ function upgraded(
   // Decode the state now, and not in a handler, to find out whether it is readable.
   const state = readState(definition, record, codec)
   if (record.version === version) return { record, decoded: { state } }
-  return { record: { ...record, version, state: codec.lenient.encode(state) } }
+  return { record: { ...record, version, state: codec.encode(state) } }
 }
 
 /** Returns the change of the map that replaces the stored record with this one. */

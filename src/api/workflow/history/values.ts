@@ -17,21 +17,40 @@ export class RunValues {
   readonly #base: ValueCodec
   readonly #values: ValueCodec
   readonly #errors: ValueCodec
+  /** Why results of `encodeInCode` must not be stored. */
+  readonly refusals: WeakMap<Uint8Array, TroupeError>
 
-  constructor(base: ValueCodec, values: ValueCodec = base, errors: ValueCodec = codecForErrors(base)) {
+  constructor(
+    base: ValueCodec,
+    values: ValueCodec = base,
+    errors: ValueCodec = codecForErrors(base),
+    refusals: RunValues['refusals'] = new WeakMap(),
+  ) {
+    this.refusals = refusals
     this.#base = base
     this.#values = values
     this.#errors = errors
   }
 
-  /** For the values that a caller gives to a workflow. */
+  /** For the values of a workflow, or those that it gets. */
   for(definition: WorkflowDefinition | undefined): RunValues {
-    return new RunValues(this.#base, this.#base.for(definition?.options), this.#errors)
+    return new RunValues(this.#base, this.#base.for(definition?.options), this.#errors, this.refusals)
   }
 
-  /** For the values that the code of a run makes. Refusing lost content would change the replay of a stored run. */
-  within(definition: WorkflowDefinition | undefined): RunValues {
-    return new RunValues(this.#base, this.#base.for(definition?.options).lenient, this.#errors)
+  /** Only warns of lost content. */
+  get lenient(): RunValues {
+    return new RunValues(this.#base, this.#values.lenient, this.#errors)
+  }
+
+  /** Throwing for lost content would change the replay of a stored run, so `refusals` gets that error. */
+  encodeInCode(value: unknown, what: string): Uint8Array {
+    try {
+      return this.encode(value, what)
+    } catch (error) {
+      const bytes = this.lenient.encode(value, what)
+      if (isTroupeError(error)) this.refusals.set(bytes, error)
+      return bytes
+    }
   }
 
   /** Applies JSON's rules, if the workflow has them. */

@@ -214,7 +214,8 @@ export class RunAccess implements WorkflowRun {
   }
 
   get progress(): WorkflowRun['progress'] {
-    return (value) => this.#calls.show(this.#calls.values.encode(value, 'the progress', RUN_PROGRESS_LIMIT_BYTES))
+    return (value) =>
+      this.#calls.show(this.#calls.values.lenient.encode(value, 'the progress', RUN_PROGRESS_LIMIT_BYTES))
   }
 
   get now(): WorkflowRun['now'] {
@@ -235,7 +236,7 @@ export class RunAccess implements WorkflowRun {
 
   get continueAsNew(): WorkflowRun['continueAsNew'] {
     return (input) => {
-      const next = new NextInput(this.#calls.values.encode(input, 'the next input'))
+      const next = new NextInput(this.#calls.values.encodeInCode(input, 'the next input'))
       this.#calls.isContinued = true
       return next
     }
@@ -303,7 +304,7 @@ export class RunAccess implements WorkflowRun {
     if (options.id !== undefined) checkRunId(options.id)
     const id = next.isAdopted ? next.id : (options.id ?? next.id)
     const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
-    const input = calls.values.within(definition).encode(given, `the input of child '${definition.name}'`)
+    const input = calls.values.for(definition).encodeInCode(given, `the input of child '${definition.name}'`)
     const child = {
       definition,
       id,
@@ -326,7 +327,9 @@ export class RunAccess implements WorkflowRun {
     else checkDefinition('workflow', to, 'workflow')
     checkRunId(id)
     checkLabel('the name of a signal', name)
-    const value = this.#calls.values.within(typeof to === 'string' ? undefined : to).encode(given, `signal '${name}'`)
+    const value = this.#calls.values
+      .for(typeof to === 'string' ? undefined : to)
+      .encodeInCode(given, `signal '${name}'`)
     return this.#call('send', name, { message: { workflow: typeof to === 'string' ? to : to.name, id, value } })
   }
 }

@@ -166,6 +166,17 @@ export class Replay implements Calls {
     return ending && [...this.undoing.scopes.keys()].every((scope) => this.#isDispensable(scope)) ? ending : undefined
   }
 
+  /** Why a value that the code has passed on or returned cannot be stored, unless the history has it already. */
+  get refusedValue(): TroupeError | undefined {
+    const { ending } = this
+    const { history } = this.#ports
+    for (const { key, child, message } of this.open.values()) {
+      const error = this.values.refusals.get(child?.input ?? message?.value ?? NO_BYTES)
+      if (error !== undefined && !history.children.has(key) && !history.has({ type: 'sent', call: key })) return error
+    }
+    return ending && this.values.refusals.get(ending instanceof NextInput ? ending.input : ending.value)
+  }
+
   /** Whether the code has returned, and the run goes on with a fresh history. */
   get isRenewing(): boolean {
     return this.#state.ending instanceof NextInput
@@ -522,10 +533,10 @@ export class Replay implements Calls {
     const { name, options } = this.definition
     const what = `the result of workflow '${name}'`
     void synchronous(
-      options.result && validate(options.result, this.values.convert(result), what),
+      options.result && validate(options.result, this.values.lenient.convert(result), what),
       `the schema for ${what}`,
     )
-    return this.values.encode(result, what)
+    return this.values.encodeInCode(result, what)
   }
 
   #codeEnded(ending: End | NextInput | undefined, failure?: Uint8Array): void {

@@ -54,7 +54,7 @@ export class Requests {
           synchronous(handler.answer(input as never), `the handler of ${title}`),
           `the answer to ${title}`,
         )
-      const stored = values.within(undefined).encode(input, what)
+      const stored = values.for(undefined).encode(input, what)
       if (synchronous(handler.validate?.(input as never), `the validator of ${title}`) === false)
         throw new TroupeError('VALIDATION', `the validator of ${title} has returned false: change the input`)
       return stored

@@ -23,7 +23,7 @@ export function validSignal(definition: WorkflowDefinition, name: string, value:
 export async function checked(definition: WorkflowDefinition, command: Command, values: RunValues): Promise<Command> {
   const signalOf = async (signal: SentSignal): Promise<SentSignal> => ({
     ...signal,
-    value: await again(signal.value, values.within(definition), (value) => validSignal(definition, signal.name, value)),
+    value: await again(signal.value, values.for(definition), (value) => validSignal(definition, signal.name, value)),
   })
   if (command.type === 'signal') return { ...command, signal: await signalOf(command.signal) }
   if (command.type !== 'start') return command
@@ -38,14 +38,14 @@ export async function checkedInput(
   values: RunValues,
 ): Promise<Uint8Array> {
   if (definition.options.input === undefined && definition.options.values === undefined) return input
-  return again(input, values.within(definition), (value) => validInput(definition, value))
+  return again(input, values.for(definition), (value) => validInput(definition, value))
 }
 
 /** A schema that throws has refused its value. Otherwise the message with the value would come again for ever. */
 async function again(bytes: Uint8Array, values: RunValues, valid: (value: unknown) => unknown): Promise<Uint8Array> {
   try {
     // The code gets the output of the schema as it is, so JSON's rules apply only before.
-    return values.within(undefined).encode(await valid(values.convert(values.decode(bytes))), 'the output of a schema')
+    return values.for(undefined).encode(await valid(values.convert(values.decode(bytes))), 'the output of a schema')
   } catch (cause) {
     if (hasCode(cause)) throw cause
     throw new TroupeError('VALIDATION', `the schema has thrown for this value: ${failureRecord(cause).message}`)

@@ -224,7 +224,7 @@ export class Execution {
   }
 
   #act(): void {
-    const { divergence, ending, owed } = this.replay
+    const { divergence = this.replay.refusedValue, ending, owed } = this.replay
     if (this.replay.rules.frozen?.beginsLate !== false) this.replay.calls.beginLate(this.#now())
     this.replay.oweDeadlines()
     for (const record of owed.splice(0)) void this.#change((draft) => draft.add(record))

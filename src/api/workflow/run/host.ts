@@ -48,7 +48,7 @@ export function replayFor(
 ): Replay {
   return new Replay({
     definition,
-    values: store.values.within(definition),
+    values: store.values.for(definition),
     frozenRules,
     settled: () => settled(parts),
     enter: (work) => parts.contexts.run(undefined, work, () => {}),

@@ -1,12 +1,24 @@
 /** Reads lists that have a part in each shard, page by page. */
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import type { CallOptions, ReadOptions } from '../../../contract/contract.ts'
+import { OPERATION } from '../../format/wire/request.ts'
 import { ASK } from './body.ts'
 import type { Router } from './router.ts'
 
 /** The most items in a page. */
 export const PAGE_LIMIT = 1000
+
+/** Asks any replica, however far behind. Its age comes before the answer. */
+const ASK_LOCAL: typeof ASK = {
+  ...ASK,
+  operation: OPERATION.localQuery,
+  encode: (writer, operation) => {
+    writer.f64(Number.POSITIVE_INFINITY)
+    ASK.encode(writer, operation)
+  },
+  decode: (bytes, operation) => ASK.decode(bytes.subarray(8), operation),
+}
 
 /** A query whose answer has at most `limit` items whose names come after `after`, in their order. */
 export interface ListQuery<Item> {
@@ -23,15 +35,16 @@ export interface ListQuery<Item> {
 export async function readList<Item>(
   router: Router,
   { encode, decode, nameOf }: ListQuery<Item>,
-  options: CallOptions,
+  options: ReadOptions,
   chosen?: readonly number[],
 ): Promise<readonly Item[]> {
+  const verb = options.read === 'local' ? ASK_LOCAL : ASK
   const readShard = async (shard: number): Promise<readonly Item[]> => {
     const items: Item[] = []
     for (;;) {
       const last = items.at(-1)
       const after = last === undefined ? '' : nameOf(last)
-      const page = decode(await router.ask(ASK, shard, options, (writer) => encode(writer, after, PAGE_LIMIT)))
+      const page = decode(await router.ask(verb, shard, options, (writer) => encode(writer, after, PAGE_LIMIT)))
       for (const item of page) items.push(item)
       if (page.length < PAGE_LIMIT) return items
     }

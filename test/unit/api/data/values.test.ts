@@ -17,7 +17,7 @@ import { Money } from '../../base/value/money.ts'
 import { type EntityWorld, openWorld } from '../entity/world.ts'
 
 const JSON_RULES = { values: 'json' } as const
-const sent = { price: new Money(), at: new Date(0) }
+const sent = { price: Object.assign(new Money(), { currency: 'EUR' }), at: new Date(0) }
 const arrived = { price: 1999, at: '1970-01-01T00:00:00.000Z' }
 
 let world: EntityWorld
@@ -113,13 +113,36 @@ const WRITES = [
 ] as const
 const RESULTS = ['result', 'reply', 'query', 'step', 'child'] as const
 
-describe('an object with only private fields', () => {
-  test.each(WRITES)('is refused on the path `%s`', async (path) => {
+describe('an object with private fields', () => {
+  test.each([...WRITES, ...RESULTS.slice(0, -1)])('is refused on the path `%s`', async (path) => {
     await expect(world.until(scene({})[path]())).rejects.toThrow('.price, of class Money')
   })
 
-  test.each(RESULTS)('causes a warning on the path `%s`, whose work is done or replayed', async (path) => {
-    expect([await world.until(scene({})[path]()), codes]).toEqual([{ ...sent, price: {} }, ['CONTENT_DROPPED']])
+  const child = defineWorkflow('child', (run) => run.signal('go'))
+  test.each<[string, (run: WorkflowRun) => unknown]>([
+    ['returns', () => sent],
+    ['gives to a child', (run) => run.child(child, sent as never)],
+    ['sends', (run) => run.spawn(child).signal('go', sent)],
+    ['continues with', (run) => run.continueAsNew(sent)],
+  ])('pauses a run whose code %s it', async (_, code) => {
+    const workflow = defineWorkflow('w', async (run) => code(run))
+    const run = await world.until(open(workflow, child).workflow(workflow).start())
+    await world.pass(1000)
+    expect(await world.until(run.status())).toMatchObject({ state: 'paused', error: { code: 'UNSERIALIZABLE' } })
+  })
+
+  test('does not stop the replay of a run that has passed it on before', async () => {
+    const parentWith = (input: unknown) => defineWorkflow('w', (run) => run.child(child, input as never, { id: 'c' }))
+    const [older, newer] = [parentWith({ price: { currency: 'EUR' } }), parentWith(sent)]
+    const first = open(older, child)
+    await world.until(first.workflow(older).start(undefined, { id: 'p' }))
+    await world.pass(1000)
+    await world.until(first.close())
+    const troupe = open(newer, child)
+    await world.until(troupe.workflow(newer).run('p').signal('wake'))
+    await world.pass(1000)
+    await world.until(troupe.workflow(child).run('c').signal('go', 7))
+    expect(await world.until(troupe.workflow(newer).run('p').result())).toBe(7)
   })
 
   test.each([...WRITES, ...RESULTS])("arrives as its JSON on the path `%s` with JSON's rules", async (path) => {

@@ -1,5 +1,5 @@
 import { runInNewContext, runInThisContext } from 'node:vm'
-import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import { JsonValues } from '../../../../src/adapter/shared/value/json-value.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'
 import { LossCheck } from '../../../../src/base/value/loss-check.ts'
@@ -33,12 +33,19 @@ describe.each([
     'new class A { a() { return __classPrivateFieldGet(this, _A_a, "f") } }',
     'new class A { a() { return __privateGet(this, _a) } }',
     'new class A { a = { b() {} } }',
+    'new class A { b = 1; #a = 1; a() { return this.#a } }',
+    'new class A { b = 1; [Symbol.for("a")] = 1; get a() { return 1 } }',
+    'new class A { b = 1; constructor() { Object.defineProperty(this, "_a", { value: 1 }) } a() {} }',
+    'new class A extends Map { b = 1 }',
+    'new class A extends Date { zone = 1 }',
+    'new class A extends Uint8Array { b = 1 }(2)',
+    'new class A extends Array { #a; a() { return this.#a } }',
+    'new class A extends Error { code = 1; #a; a() { return this.#a } }',
   ])('`%s` is refused with its path, its class and a remedy', (code) => {
-    expect(() => codec.encode(around(code))).toThrow(/^value.list\[0\], of class A, .* plain data/)
+    expect(() => codec.encode(around(code))).toThrow(/^value.list\[0\], of class A, .* (plain data|`toJSON\(\)`)/)
   })
 
   test.each([
-    ['new class A { b = 1; #a = 1; a() { return this.#a } }', 'private fields'],
     ['new class{b=1;a(){return e(this,t)}}', 'private fields'],
     ['new class A { b = 1; toJSON() { throw 1 } }', 'toJSON'],
     ['new class A { get a() { throw 1 } }', 'getter `a`'],
@@ -49,10 +56,6 @@ describe.each([
     ['Object.create({ a: 1 })', 'inherited property `a`'],
     ['Object.assign(new Error("m"), { code: 1 })', '`code`'],
     ['Object.defineProperty(new Error("m"), "issues", { value: [] })', '`issues`'],
-    ['Object.assign(new Map(), { b: 1 })', '`b`'],
-    ['new class A extends Date { zone = 1 }', '`zone`'],
-    ['new class A extends Uint8Array { b = 1 }(2)', '`b`'],
-    ['new class A extends Array { #a; a() { return this.#a } }', 'private fields'],
   ])('`%s` keeps its bytes, and causes one warning', (code, what) => {
     const value = around(code)
     for (const _time of [1, 2]) expect(codec.encode(value)).toEqual(codec.unchecked.encode(value))
@@ -120,13 +123,15 @@ test('symbols are still found in a frequent shape', () => {
   expect(warnings).toHaveLength(1)
 })
 
-test("JSON's rules refuse bigints and cycles, and warn of an emptied set", () => {
+test("JSON's rules refuse bigints, cycles and lost content, which a lenient codec only reports", () => {
   const json = codec.for({ values: 'json' })
   const cycle: unknown[] = []
   cycle.push(cycle)
   expect(() => json.encode({ a: [1n] })).toThrow('value.a[0]')
   expect(() => json.encode(cycle)).toThrow(expect.objectContaining({ code: 'UNSERIALIZABLE' }))
-  expect(json.decode(json.encode({ a: new Set([1]), b: undefined }))).toStrictEqual({ a: {} })
+  for (const code of ['new Set([1])', 'new Map()', 'new class A { b = 1; #a = 1; a() { return this.#a } }'])
+    expect(() => json.encode({ a: runInThisContext(code) })).toThrow(/^value.a, of class .* in JSON/)
+  expect(json.decode(json.lenient.encode({ a: new Set([1]), b: undefined }))).toStrictEqual({ a: {} })
   expect(warnings).toEqual([expect.stringContaining('value.a, of class Set')])
 })
 
@@ -139,10 +144,7 @@ test('Socket.IO keeps dates and bytes of another realm, and warns of an emptied 
   expect([unpack(pack(sent, losses)), warnings.length]).toEqual([[new Date(5), Buffer.of(0), {}], 1])
 })
 
-test('a store of sessions warns of an emptied set', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
+test('a store of sessions refuses a set that it would empty', async () => {
   const session = { cookie: {}, roles: new Set([1]), price: new Money() }
-  await new WebSessions(openWorld().open(), {}, 'sessions').set('a', session)
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('value.roles'), { code: 'CONTENT_DROPPED' }]])
+  await expect(new WebSessions(openWorld().open(), {}, 'sessions').set('a', session)).rejects.toThrow('value.roles')
 })

@@ -4,6 +4,7 @@ import {
   type Converting,
   catalogueOf,
   entryKey,
+  fullWords,
   isSameMap,
   type MapIdentity,
   mapWords,
@@ -61,17 +62,19 @@ under the new definition wait until all keys have moved. Keys keep their remaini
 
 const accept: Command = {
   name: 'map accept',
-  summary: 'let maps share a name without a warning',
+  summary: 'let maps share a name',
   parameters: ['NAME'],
-  flags: CLIENT_FLAGS,
+  flags: { ...KIND_FLAG, ...CLIENT_FLAGS },
   examples: [['troupe map accept events', 'events and events@+range both have keys on purpose']],
-  notes: [
-    'This covers the maps of this name that have keys now. Another such map causes the warning HIDDEN_KEYS again.',
-  ],
-  run: onCluster(async (client, line) => {
-    const name = line.parameter(0)
+  notes: ['This covers the maps of this name that have keys now. To add an empty one, give its full name, or --kind.'],
+  run: onCluster(async (client, line, terminal) => {
+    const given = line.parameter(0)
+    const name = shortName(given)
     checkName('the name of a map', name)
-    const maps = (await namesakesOf(client, line, name)).map((map) => ({ name: map.name, kind: map.kind }))
+    const isNamed = given !== name || line.has('kind')
+    const named = isNamed ? [await meantMap(client, line, terminal, { name: given, isChanged: false })] : []
+    const others = (await namesakesOf(client, line, name)).filter((map) => !named.some((one) => isSameMap(one, map)))
+    const maps = [...others, ...named].map((map) => ({ name: map.name, kind: map.kind }))
     if (maps.length < 2) return failed(`fewer than two maps with keys have the name ${name}: see 'troupe maps'`)
     await catalogueOf(client).set(entryKey('accepted', name), maps, callOptions(line))
     return { json: { maps }, text: `${maps.map(mapWords).join(' and ')} may share their name` }
@@ -137,8 +140,4 @@ async function begunConversion(client: Client, line: CommandLine): Promise<Conve
 
 async function namesakesOf(client: Client, line: CommandLine, name: string): Promise<readonly NamedMap[]> {
   return (await client.cluster.maps(callOptions(line))).filter((map) => shortName(map.name) === name)
-}
-
-function fullWords(map: MapIdentity): string {
-  return map.kind === 'strong' && !map.name.includes('@') ? `${map.name}@+hash` : mapWords(map)
 }

@@ -28,10 +28,11 @@ describe("a map with `consensus: 'paxos'`", () => {
     expect(await map.setMany(Object.entries({ a: 'one', b: 'two' }))).toHaveLength(2)
     expect((await map.getMany(['b', 'c', 'a'])).map((found) => found?.value)).toEqual(['two', undefined, 'one'])
     expect(await map.deleteMany(['a', 'c'])).toBe(1)
-    expect(await troupe.map(defineMap('flags')).get('b')).toBeUndefined()
+    await expect(troupe.map(defineMap('flags')).get('b')).rejects.toMatchObject({ code: 'CONVERTED' })
   })
 
   test("a map with `consensus: 'paxos'` and an ordinary map of the same name have different keys", async () => {
+    await troupe.map(defineMap('flags')).get('a')
     await troupe.map(flags).set('a', 'register')
     await troupe.map(defineMap<string>('flags')).set('a', 'map')
     expect((await troupe.map(flags).get('a'))?.value).toBe('register')
