@@ -10,6 +10,7 @@ import type { QueueMessage } from '../api/message/queue.ts'
 import type { Handler } from '../api/message/worker/handler.ts'
 import { invalidArgument } from '../base/argument.ts'
 import { messageOf, TroupeError } from '../base/error.ts'
+import { redactError } from '../telemetry/log/redact.ts'
 import {
   type ContextCall,
   Exchange,
@@ -81,7 +82,7 @@ class HandlerHost {
     if (outcome.thrown === undefined) return outcome
     const reason = this.#exchange.read(outcome)
     if (!this.#hasWarned)
-      process.emitWarning(`a handler in a thread returns an error in place of its value: ${messageOf(reason)}`, {
+      process.emitWarning(`a handler in a thread returns an error in place of its value: ${redactError(reason)}`, {
         code: 'CONTENT_DROPPED',
       })
     this.#hasWarned = true

@@ -15,9 +15,9 @@ type Parts = HandleParts & MessageParts
 
 export interface StreamIds {
   /** Returns the id of a position; `''` if there is no key. */
-  idOf(position: string): string
+  readonly idOf: (position: string) => string
   /** Returns undefined unless this stream has given out the id. */
-  positionOf(id: string): string | undefined
+  readonly positionOf: (id: string) => string | undefined
 }
 
 const NAME = 'troupe/sse'

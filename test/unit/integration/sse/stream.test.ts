@@ -139,7 +139,7 @@ test.each(['with maps', 'without maps'])('a client resumes in another program on
 })
 
 test('a stream has no ids if the engine refuses to store their key, and the log says so', async () => {
-  const [driver, warn] = [facetDriver(memoryDriver()), vi.fn()]
+  const [driver, warn] = [facetDriver(memoryDriver()), vi.fn<() => void>()]
   vi.spyOn(required(driver.maps, 'maps'), 'set').mockRejectedValue(
     new TroupeError('FORBIDDEN', 'the user may only read'),
   )

@@ -23,12 +23,12 @@ describe.each([false, true])('if the log shows errors: %s', (showsErrors) => {
   function begin(...workflows: readonly WorkflowDefinition[]) {
     const [world, lines] = [openWorld(), new Map<string, string>()]
     const log = new Log({ wallTime: () => 0, showsErrors }, ({ code, message }) => lines.set(code, message))
-    const expectLine = async (code: string, words: string): Promise<void> => {
+    /** Returns the last line with a code, and whether it has the private text. */
+    const look = async (code: string): Promise<unknown> => {
       await world.pass(60_000)
-      expect(lines.get(code)).toContain(words)
-      expect(lines.get(code)?.includes(PRIVATE)).toBe(showsErrors)
+      return [lines.get(code), lines.get(code)?.includes(PRIVATE)]
     }
-    return { world, troupe: world.openWith({ log }, ...workflows), expectLine }
+    return { world, troupe: world.openWith({ log }, ...workflows), look }
   }
 
   test('the error of an `undo` that leaves a run stuck follows that choice', async () => {
@@ -36,9 +36,9 @@ describe.each([false, true])('if the log shows errors: %s', (showsErrors) => {
       await run.step('charge', () => 1, { undo: fail, retry: () => 50 })
       await run.step('ship', fail, { maxAttempts: 1 })
     })
-    const { world, troupe, expectLine } = begin(saga)
+    const { world, troupe, look } = begin(saga)
     await world.until(troupe.workflow(saga).start())
-    await expectLine('RUN_STUCK', 'it is stuck: TroupeError')
+    expect(await look('RUN_STUCK')).toEqual([expect.stringContaining('it is stuck: TroupeError'), showsErrors])
   })
 
   test('the error that changed code throws in a replay follows that choice', async () => {
@@ -48,21 +48,24 @@ describe.each([false, true])('if the log shows errors: %s', (showsErrors) => {
       await run.step('first', () => 1)
       await run.step('second', () => 2)
     })
-    const { world, troupe, expectLine } = begin(changed)
+    const { world, troupe, look } = begin(changed)
     const run = await world.until(troupe.workflow(changed).start())
     await world.until(run.result())
     isChanged = true
     await world.until(run.fork({ from: 'second' }))
-    await expectLine('RUN_PAUSED', "the history has step 'first', but the code throws")
+    expect(await look('RUN_PAUSED')).toEqual([
+      expect.stringContaining("the history has step 'first', but the code throws"),
+      showsErrors,
+    ])
   })
 
   test('the error of a hook for dead letters follows that choice', async () => {
     const jobs = defineQueue('jobs', { maxAttempts: 1 })
-    const { world, troupe, expectLine } = begin()
+    const { world, troupe, look } = begin()
     troupe.queue(jobs).work(fail)
     troupe.queue(jobs).onDeadLetter(fail)
     await world.until(troupe.queue(jobs).send(1, { key: PRIVATE }))
-    await expectLine('DEAD_LETTER', 'wait for their hook')
+    expect(await look('DEAD_LETTER')).toEqual([expect.stringContaining('wait for their hook'), showsErrors])
   })
 })
 
