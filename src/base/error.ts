@@ -139,7 +139,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   UNAUTHENTICATED: failed(
     false,
-    'The other node or client has another `secret`, or one of the two has no valid certificate. Give every node and client of the cluster the same secret, and certificates of the same authority. For the HTTP API: the token is missing, has expired or belongs to another cluster. Make one with `troupe token`.',
+    'The other node or client has another `secret`, or one of the two has no valid certificate. Without either, it has another user or HOME. Give every node and client of the cluster the same secret, and certificates of the same authority. For the HTTP API: the token is missing, has expired or belongs to another cluster. Make one with `troupe token`.',
   ),
   FORBIDDEN: failed(
     false,

@@ -8,8 +8,8 @@ import { messageOf, TroupeError } from '../../base/error.ts'
 import { decodeText, markedEncoding } from '../../base/value/encoding.ts'
 
 const MOST_SECRETS = 2
-/** A `#` that begins a word, or the mark of another language's comment before words. Base64 can begin with `//`. */
-const COMMENT = /(^|\s)#|^\s*(;|\/[/*]|--|<!--|::|rem\s).*\s\S/i
+/** A `#` that begins a word, a ruler, or another language's mark before words. Base64 can begin with `//`. */
+const COMMENT = /(^|\s)#|[;/*=-]{16}|^\s*(;|\/[/*]|--|<!--|::|rem\s).*\s\S/i
 
 /** Rejects with `INVALID_ARGUMENT`, which names the file and never shows a secret. */
 export async function readSecretFile(path: string): Promise<readonly Uint8Array[]> {

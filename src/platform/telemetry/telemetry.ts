@@ -174,16 +174,11 @@ export class Telemetry implements SpanExchange {
     return () => {}
   }
 
-  /** Returns the address of the console, with a token. */
-  async link(): Promise<string | undefined> {
-    const address = await this.opened
-    return address === undefined ? undefined : consoleLink(address, this.#ownerToken)
-  }
-
   /** Prints the console's address for a developer at a terminal. Logs never get the token. */
   async announce(): Promise<void> {
-    const link = await this.link()
-    if (link !== undefined && process.stderr.isTTY) writeSync(2, `troupe: the console is at ${link}\n`)
+    const address = await this.opened
+    if (address !== undefined && process.stderr.isTTY)
+      writeSync(2, `troupe: the console is at ${consoleLink(address, this.#ownerToken)}\n`)
   }
 
   async close(): Promise<void> {

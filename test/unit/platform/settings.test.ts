@@ -94,6 +94,8 @@ test.each([
   [3, `${SECRET}\n\n  # the secret of the cluster in staging`],
   [1, `; the secret of the cluster in staging\n${SECRET}`],
   [2, `${SECRET}\n// the secret of the cluster in staging`],
+  [1, `${'-'.repeat(40)}\n${SECRET}`],
+  [2, `${SECRET}\n/${'*'.repeat(40)}/`],
 ])('a comment in line %i of the file of the secret is refused: %j', (line, text) => {
   const secretFile = join(scratch, 'secret')
   writeFileSync(secretFile, text)

@@ -3,6 +3,7 @@
  * of a program. So the driver takes the hosts and the encryption out of the address, and leaves the rest to `pg`.
  */
 
+import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import process from 'node:process'
 import type { ConnectionOptions } from 'node:tls'
@@ -51,7 +52,7 @@ const OWN: readonly string[] = [
 export function addressOf(url: string, tls: boolean | ConnectionOptions | undefined): Address {
   const [, begin, authority = '', path = '', query = ''] = (typeof url === 'string' && PARTS.exec(url)) || []
   if (begin === undefined) throw badAddress(url)
-  const parameters = withVariables(new URLSearchParams(query), tls !== undefined)
+  const parameters = withVariables(new URLSearchParams(query), tls)
   const hosts = hostsOf(url, authority, parameters)
   const taken = hosts.length === 0 ? OWN : [...OWN, 'host', 'port']
   const left = query.split('&').filter((pair) => pair !== '' && !taken.includes(pair.replace(/=.*/s, '')))
@@ -66,11 +67,14 @@ export function addressOf(url: string, tls: boolean | ConnectionOptions | undefi
 }
 
 /** Adds libpq's variables for encryption, such as `PGSSLMODE`. That one cannot weaken what the program asks for. */
-function withVariables(written: URLSearchParams, hasOption: boolean): Address['parameters'] {
-  const hasMode = hasOption || written.has('ssl') || [...written].some(asksForTls)
+function withVariables(written: URLSearchParams, option: unknown): Address['parameters'] {
+  if (option === false) return new Map(written)
+  const hasMode = option !== undefined || written.has('ssl') || [...written].some(asksForTls)
   const names = [...(hasMode ? [] : ['sslmode']), 'requiressl', 'channel_binding', ...Object.keys(FILES)]
   const set = names.map((name) => [name, process.env[`PG${name.replace('_', '').toUpperCase()}`] ?? ''] as const)
-  return new Map([...set.filter(([, value]) => value !== ''), ...written])
+  // People without a readable home folder name an absent certificate, which libpq then ignores.
+  const meant = set.filter(([name, value]) => (name === 'sslcert' || name === 'sslkey' ? existsSync(value) : value))
+  return new Map([...meant, ...written])
 }
 
 /** Adds the files that the address names to options that lack them. Call it for each connection: certificates change. */

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { etcd } from '../../../../src/adapter/etcd/etcd.ts'
 import { kafka } from '../../../../src/adapter/kafka/kafka.ts'
 import { nats } from '../../../../src/adapter/nats/nats.ts'
-import { addressOf } from '../../../../src/adapter/postgres/connection/address.ts'
+import { addressOf, addTlsFiles } from '../../../../src/adapter/postgres/connection/address.ts'
 import { postgres } from '../../../../src/adapter/postgres/postgres.ts'
 import { rabbitmq } from '../../../../src/adapter/rabbitmq/rabbitmq.ts'
 import { redis } from '../../../../src/adapter/redis/redis.ts'
@@ -109,3 +109,15 @@ test.each(['', 'sslnegotiation=postgres', 'channel_binding=prefer', 'sslmode=dis
   'PostgreSQL with the query "%s" is not encrypted',
   (query) => expect(addressOf(`postgres://db/shop?${query}`, undefined).tls).toBeFalsy(),
 )
+
+test('PostgreSQL ignores the variables of a client certificate that does not exist, as libpq does', async () => {
+  vi.stubEnv('PGSSLCERT', '/absent/postgresql.crt')
+  vi.stubEnv('PGSSLKEY', '/absent/postgresql.key')
+  expect(addressOf('postgres://db/shop', undefined).tls).toBeUndefined()
+  await expect(addTlsFiles({}, addressOf('postgres://db/shop?sslmode=require', undefined))).resolves.toBeUndefined()
+})
+
+test('`tls: false` comes before the variables of libpq', () => {
+  vi.stubEnv('PGSSLROOTCERT', 'system')
+  expect(addressOf('postgres://db/shop', false).tls).toBe(false)
+})
