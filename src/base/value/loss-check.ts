@@ -113,7 +113,9 @@ export class LossCheck {
     const key = this.#hidden.idOf(value) + what
     if (this.#warned.get(key)) return
     this.#warned.set(key, true)
-    this.#warn(`${path}, of class ${classOf(value)}, is stored or sent without ${what}. ${remedy}`)
+    // A step that is no identifier is a key of the application's data.
+    const place = path.replace(/\.(?![A-Za-z_$][\w$]*(?:\(\))?(?:[.[]|$)).*/s, '.…')
+    this.#warn(`${place}, of class ${classOf(value)}, is stored or sent without ${what}. ${remedy}`)
   }
 }
 

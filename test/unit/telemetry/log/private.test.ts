@@ -6,6 +6,7 @@ import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { defineWorkflow } from '../../../../src/api/workflow/definition/define.ts'
 import type { WorkflowDefinition } from '../../../../src/api/workflow/definition/workflow.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
+import { LossCheck } from '../../../../src/base/value/loss-check.ts'
 import { memoryDriver, open } from '../../../../src/entry/index.ts'
 import { warnerOf } from '../../../../src/integration/warn.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
@@ -111,4 +112,10 @@ test('metrics lack the key of a lock', async () => {
   const text = JSON.stringify(await troupe.metrics())
   expect(text).toContain('billing@accounts')
   expect(text).not.toContain(PRIVATE)
+})
+
+test('the warning about dropped content ends its path before a key of the data', () => {
+  const warn = vi.fn<(message: string) => void>()
+  new LossCheck(warn).stringify({ users: { [PRIVATE]: new Set([1]) } }, true)
+  expect(warn.mock.calls).toEqual([[expect.stringMatching(/^value\.users\.…, of class Set/)]])
 })
