@@ -7,7 +7,7 @@ import type { MessageParts } from '../parts.ts'
 import type { Committable } from './batch-commit.ts'
 
 /** How often the member tries the record again, and reports it. `doctor` reads the events of the last minute. */
-const AGAIN_MS: Millis = 30_000
+const RETRY_DELAY_MS: Millis = 30_000
 
 /** A record that cannot be read. */
 export interface Refusal {
@@ -59,7 +59,7 @@ export class StoppedPartitions {
     const message = `group '${this.#group}' cannot read offset ${offset} of partition ${partition} of '${topic}', so that partition waits: ${log?.describe(error)}. Deploy a schema that accepts the record. To skip it, pass \`onInvalid\`, or end the members and run \`troupe topic reset ${topic} ${this.#group} --to ${partition}:${offset + 1n}\``
     while (!lost.aborted) {
       log?.add({ level: 'error', module: `topic:${topic}`, code: 'GROUP_STOPPED', message })
-      await pauseUnlessAborted(this.#parts, AGAIN_MS, lost)
+      await pauseUnlessAborted(this.#parts, RETRY_DELAY_MS, lost)
       if (!lost.aborted && (await isReadable()) && !lost.aborted) return this.#readAgain()
     }
   }
