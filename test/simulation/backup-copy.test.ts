@@ -27,7 +27,10 @@ function watched(archive: MemoryArchive): Archive & { readonly changed: string[]
   const changed: string[] = []
   const noted = (name: string): string => changed[changed.push(name) - 1] ?? ''
   return {
-    ...archive,
+    target: archive.target,
+    list: archive.list,
+    readNote: archive.readNote,
+    sweep: archive.sweep,
     changed,
     read: (file) => archive.read(file),
     write: (name, chunks) => archive.write(noted(name), chunks),
