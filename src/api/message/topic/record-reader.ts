@@ -60,15 +60,13 @@ export class RecordReader<Value> {
 
   #warnOfDeleted({ topic, partition, count, next }: SkippedRecords): void {
     const { clock, log } = this.#parts
-    const { group } = this.#options
     this.#deleted += count
     if (clock.now() < this.#warnsOfDeletedAt) return
-    const reader = group === undefined ? 'a subscription' : `group '${group}'`
     log?.add({
       level: 'warn',
       module: `topic:${topic}`,
       code: 'COMPACTED',
-      message: `the retention of '${topic}' deleted ${this.#deleted} records before ${reader} read them, the latest before offset ${next} of partition ${partition}. Keep records longer or read faster, and pass onSkipped to handle the loss.`,
+      message: `the retention of '${topic}' deleted ${this.#deleted} records before a subscription read them, the latest before offset ${next} of partition ${partition}. Keep records longer or read faster, and pass onSkipped to handle the loss.`,
       details: { limit: 'retention', name: topic, count: this.#deleted },
     })
     this.#deleted = 0

@@ -20,7 +20,7 @@ test('a fenced record brings back the rules of a topic that another program has 
   await time.until(other.topicAdmin.delete(name, {}))
   await time.until(sender.topics.publish({ name, rules }, CONTENT, fenced))
   await time.advance(100)
-  expect(await time.until(other.topicAdmin.topics({}))).toEqual([{ name, rules }])
+  expect(await time.until(other.topicAdmin.topics({}))).toEqual([{ name, rules: { ...rules, omitted: undefined } }])
 })
 
 test('a fenced message brings back the rules of a queue that another program has deleted', async () => {

@@ -229,10 +229,10 @@ describe.each([
     const onSkipped = (): Promise<void> => Promise.reject(new Error('no gaps'))
     await expect(done(stage, all(topic.subscribe({ group: 'billing', onSkipped }), 1))).rejects.toThrow('no gaps')
     await done(stage, all(topic.subscribe({ from: 'earliest' }), 1))
-    await expect(done(stage, all(topic.subscribe({ group: 'billing' }), 1))).rejects.toThrow('has deleted 7 records')
     expect(stage.warnings).toEqual([])
     await done(stage, all(topic.subscribe({ from: { offsets: new Map([[0, 0n]]) } }), 1))
     expect(stage.warnings).toEqual([expect.stringContaining("'payments' deleted 7 records before a subscription")])
+    await expect(done(stage, all(topic.subscribe({ group: 'billing' }), 1))).rejects.toThrow('has deleted 7 records')
   })
 
   test('a page of `topic.peek` names the offset of the next record', async () => {
