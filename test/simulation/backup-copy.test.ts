@@ -10,6 +10,7 @@ import type { Scene } from './scene.ts'
 
 const HOURLY = { everyMs: 3_600_000 }
 const OFTEN = { everyMs: 2000, keep: 2 }
+const HEALTHY = { backsUp: true, failures: [] }
 const COPY = { code: 'WRONG_CLUSTER', message: expect.stringContaining('troupe backup --take-over') }
 
 /** A cluster with the same identity and catalogue, as on copies of the data directories. */
@@ -47,11 +48,11 @@ async function restart(scene: Scene, archive: Archive, keeper: Keeper, options =
   return next
 }
 
-async function expectBackups(scene: Scene, archive: MemoryArchive, keepers: readonly Keeper[]): Promise<void> {
+/** The failures of the keepers after a while, and whether backups were made meanwhile. */
+async function outcomeOf(scene: Scene, archive: MemoryArchive, keepers: readonly Keeper[]): Promise<object> {
   const { writes } = archive
   await scene.pass(2 * LEASE_MS)
-  expect(archive.writes).toBeGreaterThan(writes + 2)
-  expect(keepers.map(({ state }) => state?.failure)).toEqual(keepers.map(() => undefined))
+  return { backsUp: archive.writes > writes + 2, failures: keepers.flatMap(({ state }) => state?.failure ?? []) }
 }
 
 test('a copy from before the last start changes nothing in the target, even while the owner is down', async () => {
@@ -79,7 +80,7 @@ test('a copy of three running nodes stays out after the owner has died, and afte
   expect([target.changed, ...second.map(({ state }) => state?.failure)]).toEqual([[], COPY, COPY, COPY])
   for (const keeper of second) keeper.halt()
   const own = Object.assign(new MemoryArchive(), { target: 'its own' })
-  await expectBackups(copy, own, [startKeeper(copy, own, OFTEN)])
+  expect(await outcomeOf(copy, own, [startKeeper(copy, own, OFTEN)])).toEqual(HEALTHY)
 })
 
 test('a copy from before the newest backup stays out of a target that has no mark', async () => {
@@ -101,7 +102,7 @@ test('a copy takes over at the word of an operator, and the first cluster is the
   await copy.pass(RENEW_MS)
   const { computer, driver } = other
   expect(await copy.settled(takeOver({ clock: computer, scheduler: computer, driver }, 5, LEASE_MS))).toBe(true)
-  await expectBackups(copy, archive, [other])
+  expect(await outcomeOf(copy, archive, [other])).toEqual(HEALTHY)
   target.changed.length = 0
   expect(await scene.settled(first.makeLast())).toMatchObject(COPY)
   expect(target.changed).toEqual([])
@@ -119,7 +120,7 @@ test('nodes that restart one after the other write a mark each, and keep the tar
     keepers[at] = startKeeper(scene, archive, { at, ...OFTEN })
   }
   expect(marks.size).toBe(40)
-  await expectBackups(scene, archive, keepers)
+  expect(await outcomeOf(scene, archive, keepers)).toEqual(HEALTHY)
 })
 
 test('the owner goes on after any number of starts whose marks have not reached the target', async () => {
@@ -134,7 +135,7 @@ test('the owner goes on after any number of starts whose marks have not reached 
   const next = startKeeper(scene, archive, OFTEN)
   await scene.pass(LEASE_MS)
   Object.assign(archive, { writeNote, list })
-  await expectBackups(scene, archive, [next])
+  expect(await outcomeOf(scene, archive, [next])).toEqual(HEALTHY)
 })
 
 test('a start writes one mark, and reports nothing if its first write collides with that of another node', async () => {
@@ -158,7 +159,7 @@ test('the owner goes on although a renewal of its dead process arrives after its
   const next = startKeeper(scene, archive, OFTEN)
   await scene.pass(2000)
   await archive.writeNote('00000005.owner', 'term 1, renewed late')
-  await expectBackups(scene, archive, [next])
+  expect(await outcomeOf(scene, archive, [next])).toEqual(HEALTHY)
 })
 
 test('after a crash, a program that never runs as long as the lease makes backups again', async () => {
