@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { Redis } from 'ioredis'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { etcd } from '../../src/entry/etcd.ts'
-import { defineMap, defineQueue, defineTopic, open } from '../../src/entry/index.ts'
+import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/entry/index.ts'
 import { redis } from '../../src/entry/redis.ts'
 import { endAll } from '../process/os-process.ts'
 import { messagesDigestOf, PINNED, unpackInto, usersDigestOf } from '../process/released-archive.ts'
@@ -30,7 +30,7 @@ test.skipIf(!hasRedis)('the keys of version 0.5.0 in Redis open with all their d
     await client.restore(Buffer.from(key, 'base64'), ttl, Buffer.from(dump, 'base64'))
   await client.quit()
 
-  await using troupe = await open({ driver: redis(server.address) })
+  await using troupe = (await open({ driver: redis(server.address) })) as unknown as Troupe
   expect({ users: await usersDigestOf(troupe), messages: await messagesDigestOf(troupe) }).toEqual(PINNED)
   expect(await troupe.map(defineMap('sessions')).get('ann')).toMatchObject({ value: 1, ttl: expect.any(Number) })
   expect(await troupe.map(defineMap<number>('stock')).increment('tea')).toMatchObject({ value: 211 })
@@ -58,9 +58,9 @@ test.skipIf(!hasEtcd)('the keys of version 0.5.0 in etcd open with all their dat
     expect(await answer.json()).toHaveProperty('header.revision')
   }
 
-  await using troupe = await open({ driver: etcd(server.address) })
+  await using troupe = (await open({ driver: etcd(server.address) })) as unknown as Troupe
   expect(await usersDigestOf(troupe)).toBe(PINNED.users)
   await using lock = await troupe.lock('nightly')
-  await troupe.map(defineMap('users')).set('fenced', 'again', { fence: lock })
-  expect((await troupe.map(defineMap('users')).get('fenced'))?.value).toBe('again')
+  await troupe.map(defineMap<string>('users')).set('fenced', 'again', { fence: lock })
+  expect((await troupe.map(defineMap<string>('users')).get('fenced'))?.value).toBe('again')
 })
