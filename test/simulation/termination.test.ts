@@ -49,8 +49,8 @@ test('a step outlives more deploys than its run may lose programs', { tags: 'lon
   expect(await scene.settled(troupe.workflow(slow).run('one').result({ timeout: 60_000 }))).toBe('done')
 })
 
-test('a call of an entity outlives five deploys', { tags: 'long' }, async () => {
-  const { scene, work, deployAll, troupe } = await deploying(5)
+test('a call of an entity outlives nine deploys', { tags: 'long' }, async () => {
+  const { scene, work, deployAll, troupe } = await deploying(9)
   const slow = defineEntity('slow', { state: () => ({}), handlers: { work } })
   const called = troupe.entity(slow, 'one').with({ timeout: '10m' }).work()
   called.catch(() => {})

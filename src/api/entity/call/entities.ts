@@ -99,13 +99,9 @@ export class Entities implements Working {
   }
 
   giveBack(): void {
-    for (const { ownership } of this.#routers.values()) {
-      ownership?.end()
-      for (const owned of ownership?.ownedShards ?? []) {
-        owned?.lose()
-        // A handler may ignore its signal. Its caller must still learn that the call has moved.
-        for (const run of owned?.residents.runs ?? []) run.fail(this.#parts.ending.reason)
-      }
+    for (const router of this.#routers.values()) {
+      router.resign()
+      router.ownership?.abandon(this.#parts.ending.reason)
     }
   }
 

@@ -246,6 +246,14 @@ export class Ownership implements OwnerEvents {
     for (const [shard, owned] of this.ownedShards.entries()) if (owned !== undefined) void this.#giveUp(shard, owned)
   }
 
+  /** Stops all work at once. A handler may ignore its signal, and its caller must still learn that the call has moved. */
+  abandon(reason: unknown): void {
+    for (const owned of [...this.ownedShards, ...this.#parted]) {
+      owned?.lose()
+      for (const run of owned?.residents.runs ?? []) run.fail(reason)
+    }
+  }
+
   async #giveUp(shard: number, owned: OwnedShard): Promise<void> {
     while (owned.isHeld && !this.#parts.closed.aborted) {
       const to = this.#plan[shard]?.find((other) => this.#others.has(other)) ?? ''
