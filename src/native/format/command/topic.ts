@@ -364,7 +364,8 @@ export function decodeGroupState(reader: ByteReader): GroupState {
     const stage = reader.u8()
     const member = members[reader.u16()] ?? 0
     const committed = reader.u53()
-    if (stage > 2 || (stage > 0 && member === 0))
+    // A lease that has withdrawn can still keep a partition, although the group has no members.
+    if (stage > 2 || (stage === 1 && member === 0))
       throw malformed(`a partition of a consumer group has the invalid state ${stage} with the owner ${member}`)
     partitions.push({
       owner: stage === 1 ? member : 0,

@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, type ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
+import { ConsumerGroup } from '../../../../../../src/native/engine/machine/topic/group.ts'
 import { TopicTable } from '../../../../../../src/native/engine/machine/topic/topic.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
 import {
@@ -378,5 +379,15 @@ describe('deleting a group', () => {
     expect(group.delete(MEMBERS.renew)).toEqual({ status: 'ok', revision: 1 })
     expect(group.services.announced.map(({ value }) => value.length)).toEqual([0])
     expect(group.state).toBeUndefined()
+  })
+})
+
+test('a client can read the state of a group whose last member has withdrawn and keeps a partition', () => {
+  const group = new ConsumerGroup('billing')
+  group.join(7, 1, 1)
+  group.leave(7, 2, 0)
+  expect(decodeGroupState(new ByteReader(group.announcement))).toMatchObject({
+    members: [],
+    partitions: [{ owner: 0 }],
   })
 })
