@@ -42,7 +42,7 @@ function filled(text: string, { name, key, revision, definition }: Subject): str
 }
 
 function byHttp(api: TestApi): Way {
-  return async ({ http = '', body = '' }, subject) => {
+  return async ({ http = '', body = {} }, subject) => {
     const end = new AbortController()
     const request = { body: filled(JSON.stringify(body), subject), signal: end.signal }
     const answer = await api.send(filled(http, subject), request)

@@ -212,10 +212,10 @@ const GROUPS: readonly Case[] = topicCases({
     const second = scene.subscribe({ group: 'g' })
     const batch = await scene.next(second)
     checkEqual(texts(batch.records), ['a', 'b'], 'the records of the next member')
-    if (batch.commitBefore === undefined) return
-    await batch.commitBefore(batch.records[1]?.offset ?? 0n, {})
+    await batch.commitBefore?.(batch.records[1]?.offset ?? 0n, {})
     await second.return?.()
-    checkEqual(await scene.read(scene.subscribe({ group: 'g' }), 1), ['b'], 'after the commit of a part')
+    const rest = batch.commitBefore === undefined ? ['a', 'b'] : ['b']
+    checkEqual(await scene.read(scene.subscribe({ group: 'g' }), rest.length), rest, 'after the commit of a part')
   },
   async 'three groups and two subscriptions without a group each get every record once'(context) {
     const scene = new TopicScene(context, { partitions: 3 })

@@ -19,7 +19,7 @@ test('a sender that waits for room in Redis begins no attempt in the last third 
     now.mockImplementation(() => realNow() + 400)
     return [Buffer.of()]
   })
-  const parts = { link, names: new RedisKeys('troupe:') } as RedisParts
+  const parts = { link, names: new RedisKeys('troupe:'), settings: { refuseLoss() {} } } as RedisParts
   const queues = new RedisQueues(parts, { send } as unknown as QueueScripts)
   const queue = { name: 'jobs', rules: { ...DEFAULT_QUEUE_RULES, limit: 1, overflow: 'block' } } as const
   await expect(queues.send(queue, MESSAGE, { timeout: 600 })).rejects.toMatchObject({ code: 'TIMEOUT' })

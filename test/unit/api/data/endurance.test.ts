@@ -119,7 +119,7 @@ describe('the task of once', () => {
     let runs = 0
     const migrate = (): unknown => ({ count: ++runs, parse: () => 1 })
     expect(await troupe.once('o', migrate)).toMatchObject({ count: 1 })
-    expect(await troupe.once('o', migrate)).toBeUndefined()
+    await expect(troupe.once('o', migrate)).rejects.toThrow('has run, but its result could not be stored')
     expect([runs, warnings]).toEqual([1, [expect.stringContaining('could not be stored')]])
   })
 
