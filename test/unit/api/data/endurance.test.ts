@@ -120,7 +120,7 @@ describe('the task of once', () => {
     const migrate = (): unknown => ({ count: ++runs, parse: () => 1 })
     expect(await troupe.once('o', migrate)).toMatchObject({ count: 1 })
     await expect(troupe.once('o', migrate)).rejects.toThrow('has run, but its result could not be stored')
-    expect([runs, warnings]).toEqual([1, [expect.stringContaining('could not be stored')]])
+    expect([runs, warnings]).toEqual([1, []])
   })
 
   test('if storing the result of a `once` task fails for a moment, the result is stored later and the task does not run again', async () => {
