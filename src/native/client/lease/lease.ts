@@ -77,7 +77,7 @@ export class NativeLeases implements LeaseFacet {
   acquire(name: string, options: AcquireOptions): Promise<Hold> {
     const { meters } = this.#router
     const acquire = (): Promise<Hold> => this.#acquire(name, options)
-    return meters === undefined ? acquire() : meters.measure(ACQUIRED, name, acquire)
+    return meters === undefined ? acquire() : meters.measure(ACQUIRED, lockTitle(name), acquire)
   }
 
   async #acquire(name: string, options: AcquireOptions): Promise<Hold> {

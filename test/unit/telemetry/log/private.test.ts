@@ -106,8 +106,11 @@ test("spans lack the key of a lock, and a text in an error's name", async () => 
   expect(JSON.stringify(spans)).not.toContain(PRIVATE)
 })
 
-test('metrics lack the key of a lock', async () => {
-  await using troupe = await open({ driver: memoryDriver() })
+test.each([
+  ['a driver', () => open({ driver: memoryDriver() })],
+  ["Troupe's own engine", () => open({ engine: 'inline' })],
+])('the metrics of %s lack the key of a lock', async (_, opened) => {
+  await using troupe = await opened()
   await troupe.lock('billing', { with: { map: defineMap('accounts'), key: PRIVATE } })
   const text = JSON.stringify(await troupe.metrics())
   expect(text).toContain('billing@accounts')
