@@ -41,7 +41,7 @@ export interface Working {
   /** Takes messages again if it works on this queue. */
   resume?(queue: string): void
   /** Leaves the work that still runs to other programs. Without this method, `close` does that. */
-  giveBack?(): void
+  giveBack?(): unknown
   drain(options: { readonly timeout: Millis }): Promise<unknown>
   close(): Promise<void>
 }

@@ -158,11 +158,13 @@ export class Ending {
     this.end(closing())
     // An earlier drain may have more time.
     await waitAtMost(this.#ports, 2 * GRACE_MS, drained)
-    await Promise.allSettled(workers.flatMap((worker) => (worker.giveBack === undefined ? worker.close() : [])))
-    // Runs note the stop under the locks of their shards.
-    await this.#running().driver.settled()
-    for (const worker of workers) worker.giveBack?.()
-    await drained
+    const closed = Promise.allSettled(
+      workers.flatMap((worker) => (worker.giveBack === undefined ? worker.close() : [])),
+    )
+    // Runs note the stop under the locks of their shards. But another write may wait for long, as for a full queue.
+    const written = closed.then(() => this.#running().driver.settled())
+    await waitAtMost(this.#ports, 4 * GRACE_MS, written)
+    await Promise.allSettled([drained, written, ...workers.map((worker) => worker.giveBack?.())])
   }
 
   /** Returns the time that a last backup needs, if handlers still run when only this time is left. */

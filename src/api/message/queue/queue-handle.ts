@@ -16,7 +16,6 @@ import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
 import type { Encoder } from '../../../base/value/codec.ts'
-import { DENIAL_MS } from '../../../call/denial.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import { inSteps } from '../../../call/steps.ts'
@@ -66,7 +65,6 @@ import { withDeaths } from '../worker/failure-hook.ts'
 import type { BatchHandler, BatchWorkOptions, Handler, HandlerContext, Worker, WorkOptions } from '../worker/handler.ts'
 import { MessageReader } from '../worker/message-reader.ts'
 import { type DeadLetterHandler, type DeadLetterWorkOptions, onDeadLetter } from '../worker/notice-worker.ts'
-import { RetryingConsumer } from '../worker/retrying-consumer.ts'
 import { BATCH_WORK_OPTIONS, QueueWorker, WORK_OPTIONS, type Work } from '../worker/worker.ts'
 import {
   checkDeadLetterOptions,
@@ -78,7 +76,7 @@ import {
 } from './dead-letters.ts'
 import { readEvents, readHistory } from './history-reading.ts'
 import type { InspectedQueueMessage, MessageName } from './inspected-message.ts'
-import { receivedMessage, Unsettled } from './received.ts'
+import { LoopConsumer, receivedMessage, Unsettled } from './received.ts'
 import { awaitResult } from './result-wait.ts'
 import type {
   PeekOptions,
@@ -307,7 +305,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
       histories().record(this.#definition, consumer, () => driver.queues.consume(this.#queue, consume))
     const loop = (unsettled: Unsettled): AsyncIterable<ReceivedMessage<Value>> =>
       mapStream(
-        () => new RetryingConsumer(this.#parts, this.name, start, DENIAL_MS),
+        () => new LoopConsumer(this.#parts, this.name, start),
         (delivered) =>
           unsettled.isFull ? giveBack(delivered) : this.#received(delivered, { reader, unsettled }, attemptMs),
         orderlyEnd(this.#parts.ending),

@@ -5,6 +5,7 @@ import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { forCaller } from '../../../call/caller-stack.ts'
+import { DENIAL_MS } from '../../../call/denial.ts'
 import { publicCall } from '../../../call/public-call.ts'
 import type { CallOptions, Delivery } from '../../../contract/contract.ts'
 import { committing } from '../../data/cache/followed-driver.ts'
@@ -12,12 +13,13 @@ import { CALL_OPTIONS, callOf, checkedCall, NO_OPTIONS } from '../../data/call.t
 import { afterwards, isPromise } from '../../data/waiting.ts'
 import { EffectBuffer, isAwaited } from '../effects.ts'
 import { encodeFailure } from '../failure-record.ts'
-import type { MessageParts } from '../parts.ts'
+import type { MessageParts, Working } from '../parts.ts'
 import type { QueueDefinition, QueueMessage } from '../queue.ts'
 import { decideFor } from '../retry.ts'
 import { commit, failed, hold, progress, settleReliably, tracedEffects } from '../settlement.ts'
 import { slowDownOf } from '../slow-down.ts'
 import { attemptTimeout, overrunError } from '../worker/attempt-limit.ts'
+import { RetryingConsumer } from '../worker/retrying-consumer.ts'
 import { isAsync } from './dead-letters.ts'
 import type { AcknowledgeOptions, ReceivedMessage } from './troupe-queue.ts'
 
@@ -29,6 +31,36 @@ export interface ReceivedParts extends MessageParts {
   /** How long the message may stay unsettled; undefined or Infinity for no limit. */
   readonly attemptMs: Millis | undefined
   readonly unsettled: Unsettled
+}
+
+/** The consumer of a `receive` loop. The application settles its messages during a drain, and the driver ends it. */
+export class LoopConsumer extends RetryingConsumer implements Working {
+  readonly #leave: () => void
+
+  constructor(parts: MessageParts, queue: string, consume: () => AsyncIterable<Delivery>) {
+    super(parts, queue, consume, DENIAL_MS)
+    parts.workers.add(this)
+    this.#leave = () => parts.workers.delete(this)
+  }
+
+  override next(): Promise<IteratorResult<Delivery>> {
+    const next = super.next()
+    next.then(({ done }) => done === true && this.#leave(), this.#leave)
+    return next
+  }
+
+  override return(): Promise<IteratorResult<Delivery>> {
+    this.#leave()
+    return super.return()
+  }
+
+  giveBack(): Promise<unknown> {
+    return this.return()
+  }
+
+  async drain(): Promise<void> {}
+
+  async close(): Promise<void> {}
 }
 
 /** The messages that a loop has received, and has not begun to settle. */
