@@ -210,6 +210,13 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     expect([(await limiter.take('a')).allowed, (await limiter.take('a')).allowed]).toEqual([true, false])
   })
 
+  test("with `codec: 'json'`, `once` runs a task once, also if it returns nothing or what JSON lacks", async () => {
+    const troupe = await connect({ codec: 'json' })
+    for (const task of [() => {}, () => 'again']) expect(await troupe.once('nothing', task)).toBeUndefined()
+    expect(await troupe.once('set', () => new Set([1]))).toEqual(new Set([1]))
+    await expect(troupe.once('set', () => 'again')).rejects.toMatchObject({ code: 'UNSERIALIZABLE' })
+  })
+
   test('a cache counts the keys that it had before, and keeps one that another program has read', async () => {
     const [writer, reader, sql] = [await connect(), await connect(), await session()]
     await sql(`INSERT INTO @.entries SELECT 'counts', n::text::bytea, '\\x0101', nextval('@.numbers')

@@ -38,16 +38,19 @@ interface Round {
   readonly arrived: number
 }
 
+/** What a one-time task has left. JSON omits a `result` that is undefined, so one that cannot be stored needs a mark. */
+interface Kept {
+  readonly result?: unknown
+  readonly isLost?: true
+}
+
 const latches = defineMap<number>('troupe/latch')
 const barriers = defineMap<Round>('troupe/barrier')
-/**
- * The results of one-time tasks. An entry without `result` means that the task has run and that its result cannot be
- * stored.
- */
-const results = defineMap<{ readonly result?: unknown }>('troupe/once')
+const results = defineMap<Kept>('troupe/once')
 type MeetingParts = HandleParts & LockParts
 
 const FIRST: Round = { round: 0, arrived: 0 }
+const LOST: Kept = { isLost: true }
 
 /**
  * Returns the latch with this name.
@@ -132,8 +135,8 @@ export async function once<Result>(
   const end = { signal, deadline: parts.clock.now() + timeout, outcome: 'unknown' } as const
   const map = new MapHandle(results, parts)
   const known = await retryOutages(parts, options, (call) => map.get(name, call))
-  const resultIn = (kept: { readonly result?: unknown }): Result => {
-    if ('result' in kept) return kept.result as Result
+  const resultIn = (kept: Kept): Result => {
+    if (kept.isLost !== true) return kept.result as Result
     throw new TroupeError(
       'UNSERIALIZABLE',
       `the task of '${name}' has run, but its result could not be stored: return plain data of at most 1 MiB, or nothing. Catch this error if you need no result`,
@@ -150,7 +153,7 @@ export async function once<Result>(
   )
   const done = useHeld(lock, async () => {
     const earlier = await retryOutages(parts, {}, (call) => map.get(name, call))
-    return earlier === undefined ? keep(parts, map, name, await task()) : resultIn(earlier.value)
+    return earlier === undefined ? keep(parts, { map, key: name }, await task()) : resultIn(earlier.value)
   })
   // A caller that stops waiting does not end the task: the task keeps the lock, and its result counts.
   return within(done, `the task of '${name}'`, end, parts)
@@ -163,27 +166,29 @@ export async function once<Result>(
  */
 async function keep<Result>(
   parts: MeetingParts,
-  map: TroupeMap<{ readonly result?: unknown }>,
-  name: string,
+  { map, key }: { readonly map: TroupeMap<Kept>; readonly key: string },
   result: Result,
+  kept: Kept = storable(parts, result),
 ): Promise<Result> {
-  const kept = storable(parts, result)
   try {
-    await retryOutages(parts, {}, (call) => map.set(name, kept, { ...call, ifRevision: 0n }))
+    await retryOutages(parts, {}, (call) => map.set(key, kept, { ...call, ifRevision: 0n }))
     return result
   } catch (error) {
+    // An engine may refuse more than the codec does, for example if it stores JSON.
+    if (kept !== LOST && isTroupeError(error, 'UNSERIALIZABLE', 'TOO_LARGE'))
+      return keep(parts, { map, key }, result, LOST)
     if (!isTroupeError(error, 'CONFLICT', 'OUTCOME_UNKNOWN')) throw error
-    const first = await retryOutages(parts, {}, (call) => map.get(name, call))
-    if (first === undefined) return keep(parts, map, name, result)
-    return 'result' in first.value ? (first.value.result as Result) : result
+    const first = await retryOutages(parts, {}, (call) => map.get(key, call))
+    if (first === undefined) return keep(parts, { map, key }, result, kept)
+    return first.value.isLost === true ? result : (first.value.result as Result)
   }
 }
 
-function storable({ codec }: HandleParts, result: unknown): { readonly result?: unknown } {
+function storable({ codec }: HandleParts, result: unknown): Kept {
   try {
     return codec.decode(codec.encode({ result })) as object
   } catch {
-    return {}
+    return LOST
   }
 }
 

@@ -5,6 +5,7 @@ import { defineMap } from '../../../../../src/api/data/map/map.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
+import { ValueCodec } from '../../../../../src/base/value/codec.ts'
 import { openWorld, settle } from '../../message/world.ts'
 
 describe('a lock', () => {
@@ -221,6 +222,12 @@ describe('latches, barriers and once', () => {
     const { troupe } = openWorld()
     expect(await troupe.once('o', () => result)).toBe(result)
     await expect(troupe.once('o', () => 1)).rejects.toMatchObject({ code: 'UNSERIALIZABLE' })
+  })
+
+  test('an entry of `once` that version 0.5.0 has left without a result still counts as done', async () => {
+    const { troupe, driver } = openWorld()
+    await driver.maps.set('troupe/once', 'o', new ValueCodec().encode({}), {})
+    expect(await troupe.once('o', () => 'again')).toBeUndefined()
   })
 
   test('`once` runs its task again only after the task has failed', async () => {
