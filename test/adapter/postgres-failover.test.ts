@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { type PostgresOptions, postgres } from '../../src/adapter/postgres/postgres.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
@@ -11,6 +11,7 @@ import { WeakLine } from './weak-line.ts'
 const notes = defineMap<string>('notes')
 const jobs = defineQueue<string>('jobs')
 const LONG_TIMEOUT = { timeout: 120_000 }
+const ANY_SERVER = 'target_session_attrs=any'
 const WAITERS = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
 
 afterAll(endAll)
@@ -24,13 +25,15 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
   })
   afterEach(async () => {
     for (const end of ends.splice(0).reverse()) await end()
-    vi.restoreAllMocks()
     tests++
   })
   afterAll(() => pair?.end())
 
   async function connect(address: string = pair.address, options?: PostgresOptions) {
-    const driver = postgres(`${address}?connect_timeout=120`, { schema: `test_${tests}`, ...options })
+    const driver = postgres(`${address}${address.includes('?') ? '&' : '?'}connect_timeout=120`, {
+      schema: `test_${tests}`,
+      ...options,
+    })
     const troupe = await open({ driver })
     ends.push(() => troupe.close())
     return troupe
@@ -129,23 +132,25 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     expect((await troupe.map(notes).get('a', LONG_TIMEOUT))?.value).toBe('note')
   })
 
-  test('a program that opens on a standby can read, and gets a warning', async () => {
+  test('a program that opens on a standby reads only if its address allows that', async () => {
     await (await connect()).map(notes).set('a', 'note')
     await until(
       async () => (await pair.standby.run(`SELECT count(*) FROM test_${tests}.entries`).catch(() => '')) === '1',
     )
-    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    expect((await (await connect(pair.standby.address)).map(notes).get('a'))?.value).toBe('note')
-    expect(warned.mock.calls).toEqual([[expect.stringContaining('leads to a standby'), expect.anything()]])
+    const driver = postgres(pair.standby.address, { schema: `test_${tests}` })
+    ends.push(() => driver.close())
+    await expect
+      .poll(() => driver.connect?.({ timeout: 300 }).catch((error) => error))
+      .toMatchObject({ code: 'NO_QUORUM', message: expect.stringContaining(ANY_SERVER) })
+    expect((await (await connect(`${pair.standby.address}?${ANY_SERVER}`)).map(notes).get('a'))?.value).toBe('note')
   })
 
   test('a write that reaches a standby is repeated until the address leads to the primary', async () => {
     await connect()
     await until(async () => (await pair.standby.run(`SELECT to_regclass('test_${tests}.about')`)) !== '')
-    vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const line = await WeakLine.to(pair.standby.address)
     ends.push(() => line.close())
-    const map = (await connect(`postgres://test@${new URL(line.address).host}/postgres`)).map(notes)
+    const map = (await connect(`postgres://test@${new URL(line.address).host}/postgres?${ANY_SERVER}`)).map(notes)
     const refusals = () => pair.standby.run('SELECT sum(xact_rollback) FROM pg_stat_database')
     const before = await refusals()
     const write = map.set('a', 'note', LONG_TIMEOUT).catch((error) => error)
@@ -157,7 +162,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
   test('a transaction on a standby does not wait for a turn', async () => {
     await connect()
     await until(async () => (await pair.standby.run(`SELECT to_regclass('test_${tests}.about')`)) !== '')
-    const driver = postgres(pair.standby.address, { schema: `test_${tests}` })
+    const driver = postgres(`${pair.standby.address}?${ANY_SERVER}`, { schema: `test_${tests}` })
     ends.push(() => driver.close())
     const keys = [{ map: 'notes', key: 'a', isWritten: false }]
     expect(await driver.transactions.reserve?.(keys, 1000, LONG_TIMEOUT)).toBeUndefined()

@@ -4,7 +4,6 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { REAL_TIME } from '../../shared/time.ts'
-import { warn } from '../../shared/warning.ts'
 import type { Host } from './address.ts'
 import { type Login, loadClient, type NewClient, type OwnClient, type Route } from './client.ts'
 import { failureOf } from './failure.ts'
@@ -15,6 +14,8 @@ const GRACE_MS: Millis = 1000
 /** Each promotion begins a later timeline. The answer is null for a server that accepts no writes. */
 const TIMELINE = `SELECT CASE WHEN current_setting('transaction_read_only') = 'off'
   THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END AS answer`
+/** The values of `target_session_attrs` with which libpq accepts a standby. */
+const ANY_SERVER = /^(any|read-only|standby|prefer-standby)$/
 
 export class Servers {
   readonly #login: Login
@@ -22,16 +23,15 @@ export class Servers {
   /** The host that was the primary at the last search. */
   #primary: Host | undefined
   #search: Promise<void> | undefined
-  /** The reads of a standby may be old. So only a program that has never seen a primary may use one. */
+  /** The reads of a standby may be old. So a program may use one only if its address says so, until it sees a primary. */
   #needsPrimary: boolean
-  #hasWarned = false
   readonly #dialled = new Set<OwnClient>()
   readonly #hostOf = new WeakMap<object, Host | undefined>()
 
   constructor(login: Login) {
     const { hosts, parameters } = login.address
     this.#login = login
-    this.#needsPrimary = hosts.length > 0 || /^(read-write|primary)$/.test(parameters.get('target_session_attrs') ?? '')
+    this.#needsPrimary = hosts.length > 0 || !ANY_SERVER.test(parameters.get('target_session_attrs') ?? '')
   }
 
   /** How long an attempt to connect may take. */
@@ -76,16 +76,9 @@ export class Servers {
     const admit = async (client: OwnClient): Promise<void> => {
       this.#hostOf.set(client, host)
       if (!(await beginSession(client)).isStandby) this.#needsPrimary = true
-      else if (this.#needsPrimary) throw noPrimary()
-      else this.#warnOfStandby()
+      else if (this.#needsPrimary) throw noPrimary(', or open it with `target_session_attrs=any` to accept old reads')
     }
     return { host, admit, failed: () => this.#find() }
-  }
-
-  #warnOfStandby(): void {
-    if (this.#hasWarned) return
-    this.#hasWarned = true
-    warn('TROUPE_POSTGRES', 'the address of PostgreSQL leads to a standby: reads may be old, and writes fail')
   }
 
   async #find(): Promise<void> {
@@ -123,10 +116,10 @@ export class Servers {
   }
 }
 
-function noPrimary(): TroupeError {
+function noPrimary(remedy = ''): TroupeError {
   return new TroupeError(
     'NO_QUORUM',
-    'PostgreSQL is a standby or read-only: check that the address leads to the primary',
+    `PostgreSQL is a standby or read-only: check that the address leads to the primary${remedy}`,
   )
 }
 
