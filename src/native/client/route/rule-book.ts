@@ -203,7 +203,7 @@ export class RuleBook<Given extends Rules> {
     const keeps = wanted === configure && (given.omitted?.length ?? 0) > 0
     const stored = keeps || home !== undefined ? await this.#read(groups, name, entry) : []
     const rules = keptRules(given, ...stored)
-    if (keeps) entry.body = this.#bodyOf(name, rules)
+    if (keeps || stored.length > 0) entry.body = this.#bodyOf(name, rules)
     const verb = keeps && !isRepeat && stored.every((each) => differing(each, rules, fields) === 0) ? confirm : wanted
     const tell = async (shard: number): Promise<number> => {
       const attempt = (): Promise<number> => this.#tell(shard, entry, verb)
