@@ -29,7 +29,7 @@ export function refuseVanishingData(
     dataDir === undefined
       ? 'this node would keep its data only in memory'
       : `${platform?.name ?? 'the system'} deletes the data directory ${dataDir} when it replaces this instance`
-  const volume = platform?.isDiskless ? '' : 'put `dataDir` (or TROUPE_DATA_DIR) on a lasting disk or a named volume, '
+  const volume = platform?.temporary ? '' : 'put `dataDir` (or TROUPE_DATA_DIR) on a lasting disk or a named volume, '
   throw invalidArgument(
     `${loss}, which production does not allow: ${volume}keep the data in PostgreSQL, or set a lasting \`backup\` with \`restore=automatic\`. To accept the loss, set \`durability: 'memory'\` (or TROUPE_DURABILITY=memory). See docs/guide/operate/platforms.md`,
   )
@@ -49,7 +49,7 @@ function isTemporary(path: string, mounts: string, platform: Platform | undefine
   if (type === 'tmpfs' || type === 'ramfs' || TEMPORARY_SOURCE.test(source)) return true
   // An overlay at the root is the writable layer of a container.
   if (place === '/') return platform !== undefined || type === 'overlay'
-  return platform?.isDiskless === true && !REMOTE_TYPE.test(type)
+  return platform?.temporary?.test(place) === true && !REMOTE_TYPE.test(type)
 }
 
 function parseMount(line: string): Readonly<Record<'source' | 'place' | 'type', string>> {

@@ -6,24 +6,27 @@ export interface Platform {
   readonly name: string
   /** Whether the variables are those of any kind of service on the platform, or of its emulator. */
   readonly matches: (environment: Environment) => unknown
-  /** Whether only the file systems of other machines outlast an instance. */
-  readonly isDiskless?: true
+  /** On a platform without volumes, the places whose mounts end with an instance, unless they are remote. */
+  readonly temporary?: RegExp
 }
+
+const ANY = /^/
 
 /** The first match counts, because some platforms run on Lambda or Kubernetes, and pass their variables on. */
 const PLATFORMS: readonly Platform[] = [
-  { name: 'Vercel', matches: (all) => all.VERCEL_REGION, isDiskless: true },
-  { name: 'AWS Lambda', matches: (all) => all.AWS_LAMBDA_FUNCTION_NAME, isDiskless: true },
-  { name: 'Heroku', matches: (all) => all.DYNO, isDiskless: true },
+  { name: 'Vercel', matches: (all) => all.VERCEL_REGION, temporary: ANY },
+  { name: 'AWS Lambda', matches: (all) => all.AWS_LAMBDA_FUNCTION_NAME, temporary: ANY },
+  // Dokku sets this variable too, and has volumes.
+  { name: 'Heroku', matches: (all) => all.DYNO, temporary: /^\/(app|tmp)$/ },
   {
     name: 'Cloud Run',
     matches: (all) => (all.K_SERVICE || all.CLOUD_RUN_JOB || all.CLOUD_RUN_WORKER_POOL) && !all.KUBERNETES_SERVICE_HOST,
-    isDiskless: true,
+    temporary: ANY,
   },
   { name: 'Railway', matches: (all) => all.RAILWAY_REPLICA_ID },
   { name: 'Render', matches: (all) => all.RENDER_INSTANCE_ID || all.RENDER === 'true' },
   { name: 'Fly.io', matches: (all) => all.FLY_MACHINE_ID },
-  { name: 'Amazon ECS', matches: (all) => all.AWS_EXECUTION_ENV === 'AWS_ECS_FARGATE', isDiskless: true },
+  { name: 'Amazon ECS', matches: (all) => all.AWS_EXECUTION_ENV === 'AWS_ECS_FARGATE', temporary: ANY },
   {
     name: 'Amazon ECS',
     matches: (all) => all.AWS_EXECUTION_ENV?.startsWith('AWS_ECS_') || all.ECS_CONTAINER_METADATA_URI_V4,

@@ -94,6 +94,11 @@ describe.runIf(process.platform === 'linux')('the refusal of data that will vani
     expect([inDocker(id), inDocker('n1')]).toEqual([expect.any(String), undefined])
   })
 
+  test("Heroku's /app is no volume, but the storage of Dokku is, which sets the same variable", () => {
+    const on = (place: string) => refusalOf({ DYNO: 'web.1' }, ROOT + mount(place), { dataDir: '/app/storage/data' })
+    expect([on('/app'), on('/app/storage')]).toEqual([expect.any(String), undefined])
+  })
+
   test('on Fargate, only a remote file system lasts', () => {
     const on = (type: string) => refusalOf({ AWS_EXECUTION_ENV: 'AWS_ECS_FARGATE' }, ROOT + mount('/shop', type))
     expect([on('ext4'), on('nfs4')]).toEqual([expect.any(String), undefined])
