@@ -260,3 +260,14 @@ test('a node that gets no answer about the lock reports no failed backup', async
   await scene.pass(EVERY_MS)
   expect(keeper.state?.failure).toBeUndefined()
 })
+
+test('a node that omits the retention keeps as many backups as the cluster has kept before', async () => {
+  const { scene, archive, keeper } = await backedUp({ everyMs: 1000, keep: 30 })
+  await scene.pass(50_000)
+  keeper.halt()
+  const { writes } = archive
+  startKeeper(scene, archive, { everyMs: 1000, keep: undefined })
+  await scene.pass(30_000)
+  expect(archive.writes).toBeGreaterThan(writes + 2)
+  expect(archive.names.length).toBeGreaterThanOrEqual(30)
+})

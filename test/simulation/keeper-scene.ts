@@ -39,7 +39,7 @@ export interface KeeperOptions {
   readonly restores?: boolean
   readonly isCopy?: boolean
   readonly everyMs?: number
-  readonly keep?: number
+  readonly keep?: number | undefined
 }
 
 export interface Cluster {
@@ -60,7 +60,8 @@ export async function begin(seed = 5, options: SceneOptions = {}, choosesRoles =
 }
 
 export function startKeeper(scene: Scene, archive: Archive, options: KeeperOptions = {}): Keeper {
-  const { at = 0, aheadMs = 0, isCopy = false, restores = isCopy, everyMs = EVERY_MS, keep = 3 } = options
+  const { at = 0, aheadMs = 0, isCopy = false, restores = isCopy, everyMs = EVERY_MS } = options
+  const { keep } = { keep: 3, ...options }
   const node = scene.cluster.nodes[at] as NodeId
   const computer = new Computer(scene.cluster.queue, `backups-${node}`)
   computer.stepWall(aheadMs)

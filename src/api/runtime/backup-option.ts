@@ -9,8 +9,8 @@ export interface BackupSettings {
   /** A folder, or `s3://BUCKET/PREFIX`. */
   readonly target: string
   readonly everyMs: Millis
-  /** How many backups stay. */
-  readonly keep: number
+  /** How many backups stay; undefined if the option does not say. */
+  readonly keep: number | undefined
   /** Whether a new cluster restores the newest backup. */
   readonly restores: boolean
   /** Whether the cluster only restores from the target, and never owns it or writes to it. */
@@ -31,7 +31,7 @@ export interface BackupSettings {
 const OF_BUCKETS = ['endpoint', 'region', 'addressing', 'credentials']
 const PARAMETERS = ['every', 'retention', 'maxBackups', 'restore', 'key', 'recipient', ...OF_BUCKETS]
 const [SHORTEST_MS, LONGEST_MS] = [1000, 30 * 86_400_000]
-const [USUALLY_KEPT, MOST_KEPT] = [24, 10_000]
+const MOST_KEPT = 10_000
 const DIGITS = /^\d+$/
 const LONGEST_TEXT = 16_384
 const FORM = "a folder or an S3 address, such as '/backups?every=1h&retention=7d' or 's3://bucket/prefix'"
@@ -121,7 +121,7 @@ function checkNames(query: URLSearchParams, target: string, name: string): void 
 }
 
 /** Turns a duration into a number of backups, so that no clock decides which of them are deleted. */
-function countOf(query: URLSearchParams, everyMs: Millis, part: (parameter: string) => string): number {
+function countOf(query: URLSearchParams, everyMs: Millis, part: (parameter: string) => string): number | undefined {
   const keep = DIGITS.test(query.get('keep') ?? '') ? 'maxBackups' : 'retention'
   const { retention, maxBackups } = renamed(Object.fromEntries(query), { keep })
   if (
@@ -129,7 +129,7 @@ function countOf(query: URLSearchParams, everyMs: Millis, part: (parameter: stri
     !(DIGITS.test(maxBackups) && Number(maxBackups) >= 1 && Number(maxBackups) <= MOST_KEPT)
   )
     throw badArgument(part('maxBackups'), `an integer from 1 to ${MOST_KEPT}`, maxBackups)
-  if (retention === undefined) return Number(maxBackups ?? USUALLY_KEPT)
+  if (retention === undefined) return maxBackups === undefined ? undefined : Number(maxBackups)
   const count = Math.min(Math.ceil(millisOf(retention) / everyMs), Number(maxBackups ?? Number.POSITIVE_INFINITY))
   if (count >= 1 && count <= MOST_KEPT) return count
   const remedy = count > MOST_KEPT ? `, not ${count}: shorten it, or raise \`every\`` : ", such as '7d'"

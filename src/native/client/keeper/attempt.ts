@@ -16,6 +16,7 @@ import { admit, conflictIn, expired, inheritance, owns, sparing } from './retent
 const CONFIRMED_MS: Millis = 1000
 /** How long a stop waits for the deletions that follow its backup. */
 const PRUNE_MS: Millis = 500
+const USUALLY_KEPT = 24
 
 const MAY_STILL_RUN =
   'the newest backup is from a cluster of version 0.4.0, which may still run. So this cluster writes none in its first interval'
@@ -35,16 +36,16 @@ export class BackupAttempt {
   }
 
   /** Rejects if it has stored no backup. A restored cluster only takes its history over in its first attempt. */
-  async run(keep: number): Promise<void> {
+  async run(keep: BackupPlan['keep']): Promise<void> {
     const { ancestor, kind, worker } = this.#record.value
     if (ancestor !== undefined) return this.#inherit(await this.#claim())
     await this.#review(await listingOf(this.#ports.archive))
     const listing = await this.#claim()
-    await this.#reserve(listing, 'scheduled')
+    await this.#reserve(listing, 'scheduled', keep)
     // A node that stops makes its last backup without the lock, and may still be writing.
     const mayBeWriting = kind === 'last' && worker !== undefined
     if (!mayBeWriting) await this.#ports.archive.sweep((name) => this.#isAbandoned(name))
-    await this.#conclude(await this.#store(listing, keep))
+    await this.#conclude(await this.#store(listing))
   }
 
   /** Like `run`, but it waits for no owner, and tidies less. Resolves with the conflict that would prevent a restore. */
@@ -58,8 +59,8 @@ export class BackupAttempt {
     if ((listing.history[0]?.number ?? 0) <= sparedUpTo) throw new TroupeError('WRONG_CLUSTER', MAY_STILL_RUN)
     const counted = listing.history.find(({ number }) => !extras.includes(number))
     const isExtra = counted !== undefined && this.#ports.clock.wallTime() - counted.savedAt < everyMs
-    await this.#reserve(listing, kind, isExtra)
-    const stored = await this.#store(listing, keep)
+    await this.#reserve(listing, kind, keep, isExtra)
+    const stored = await this.#store(listing)
     // The backup is safe, whether or not the record learns of it.
     await this.#conclude(stored).catch(() => {})
     return stored.failure?.code === 'WRONG_CLUSTER' ? stored.failure : undefined
@@ -112,7 +113,7 @@ export class BackupAttempt {
     await this.#record.change({ last: asLast(earlier) })
   }
 
-  #reserve({ history }: Listing, kind: BackupRecord['kind'], isExtra = false): Promise<void> {
+  #reserve({ history }: Listing, kind: BackupRecord['kind'], keep: BackupPlan['keep'], isExtra = false): Promise<void> {
     const { archive, node } = this.#ports
     const { value } = this.#record
     // A cluster that does not know its own newest backup has lost data since then.
@@ -123,6 +124,7 @@ export class BackupAttempt {
       number,
       extras: isExtra ? [...extras, number] : extras,
       kind,
+      keep: keep ?? Math.max(value.keep ?? 0, USUALLY_KEPT),
       worker: node,
       target: archive.target,
       spared: sparing(value, history, forgotten.slice(0, 1)),
@@ -130,9 +132,10 @@ export class BackupAttempt {
   }
 
   /** Writes the backup, and then deletes the expired ones. Resolves with the changes of the record. */
-  async #store(listing: Listing, keep: number): Promise<Partial<BackupRecord>> {
+  async #store(listing: Listing): Promise<Partial<BackupRecord>> {
     const { archive, clock, log } = this.#ports
     const { value } = this.#record
+    const { keep = USUALLY_KEPT } = value
     const { history } = listing
     const conflict = conflictIn(value, listing, archive.target)
     const [began, savedAt] = [clock.now(), clock.wallTime()]

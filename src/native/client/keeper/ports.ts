@@ -30,7 +30,8 @@ export interface Archive {
 
 export interface BackupPlan {
   readonly everyMs: Millis
-  readonly keep: number
+  /** Undefined if the option omits both `retention` and `maxBackups`. */
+  readonly keep: number | undefined
 }
 
 export type BackupState = Omit<BackupStatus, 'target' | 'everyMs' | 'backsUpAtStop'>

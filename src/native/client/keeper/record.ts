@@ -36,6 +36,8 @@ export interface BackupRecord {
   readonly extras?: readonly number[] | undefined
   /** The backups up to this number may belong to a cluster that still runs. */
   readonly sparedUpTo?: number | undefined
+  /** How many backups stay. A node that omits `retention` and `maxBackups` does not lower it. */
+  readonly keep?: number | undefined
   /** The target of the last attempt. */
   readonly target?: string
   /** The node that has begun a backup, and has not ended it. */
@@ -65,8 +67,8 @@ export class SharedRecord {
     const cluster = await this.#driver.backups.identity(options)
     const found = await this.#driver.maps.get(CATALOGUE, KEY, options)
     const stored = found.value && !isLost(found.value) ? (this.#codec.decode(found.value) as BackupRecord) : undefined
-    const { number = 0, inherited = [], kind, spared, sparedUpTo, whole, cluster: ancestor } = stored ?? {}
-    const heritage = { number, inherited, kind, spared, sparedUpTo, whole, ancestor }
+    const { number = 0, inherited = [], kind, spared, sparedUpTo, whole, keep, cluster: ancestor } = stored ?? {}
+    const heritage = { number, inherited, kind, spared, sparedUpTo, whole, keep, ancestor }
     this.#revision = found.value === undefined ? 0n : found.revision
     this.value = stored?.cluster === cluster ? stored : { cluster, ...heritage, failures: 0 }
     return this.value

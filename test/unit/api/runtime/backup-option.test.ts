@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { parseOptions } from '../../../../src/api/runtime/options.ts'
 
 test('a folder alone gives an hourly backup for a day, and no restoration', () => {
-  const expected = { target: 'C:\\My backups', everyMs: 3_600_000, keep: 24, restores: false }
+  const expected = { target: 'C:\\My backups', everyMs: 3_600_000, keep: undefined, restores: false }
   expect(parseOptions({ backup: 'C:\\My backups' }).backup).toMatchObject(expected)
 })
 
