@@ -86,6 +86,21 @@ async function handleOrders(driver: FacetDriver): Promise<{ readonly ann: number
   return { ann: isOrdered ? ann : ann.sort((a, b) => a - b), failures: failures.sort((a, b) => a - b) }
 }
 
+/** Expects that a group which has committed nothing is told of a loss, and that one which begins after it is not. */
+export async function expectFirstLossTold(driver: FacetDriver): Promise<void> {
+  await using troupe = (await open({ driver })) as Troupe
+  const topic = troupe.topic(defineTopic<number>('shorter', { partitions: 1, maxRecords: 2 }))
+  await topic.reset('early', 'earliest')
+  for (const value of [0, 1, 2, 3, 4]) await topic.publish(value)
+  const first = async (group: string): Promise<unknown> => {
+    for await (const { records } of topic.subscribe({ group })) return records[0]?.value
+    return undefined
+  }
+  await expect(first('early')).rejects.toMatchObject({ code: 'COMPACTED' })
+  await topic.reset('early', 'earliest')
+  expect([await first('early'), await first('late')]).toEqual([3, 3])
+}
+
 /** Returns what a group learns that begins at offset 1 of a topic which has kept only the offsets 3 and 4. */
 export async function skippedOn(driver: FacetDriver): Promise<readonly unknown[]> {
   await using troupe = (await open({ driver })) as Troupe

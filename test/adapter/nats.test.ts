@@ -3,7 +3,7 @@ import { type NatsDriver, nats } from '../../src/adapter/nats/nats.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll } from '../process/os-process.ts'
-import { conform, skippedOn } from './conform.ts'
+import { conform, expectFirstLossTold, skippedOn } from './conform.ts'
 import { hasNats, NatsServer } from './nats-server.ts'
 
 /** The facets of a driver that NATS does not support. */
@@ -36,4 +36,6 @@ describe.skipIf(!hasNats)('the NATS driver (these tests are skipped without nats
   test('a group in NATS reports the records that the retention deleted before it read them', async () => {
     expect(await skippedOn(connect())).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
   })
+
+  test('a group in NATS that has lost the first records of a topic fails', () => expectFirstLossTold(connect()))
 })

@@ -1,10 +1,11 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type RedisDriver, redis } from '../../src/adapter/redis/redis.ts'
-import { defineMap, open } from '../../src/entry/index.ts'
+import { gather } from '../../src/call/gather.ts'
+import { defineMap, defineTopic, open } from '../../src/entry/index.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll } from '../process/os-process.ts'
-import { conform, skippedOn } from './conform.ts'
+import { conform, expectFirstLossTold, skippedOn } from './conform.ts'
 import { outputOfPage } from './page.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
 
@@ -66,6 +67,28 @@ describe.skipIf(!hasRedis)('the driver for Redis (these tests are skipped withou
 
   test('a group in Redis reports the records that the retention deleted before it read them', async () => {
     expect(await skippedOn(connect())).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
+  })
+
+  test('a group in Redis that has lost the first records of a topic fails', () => expectFirstLossTold(connect()))
+
+  test('a group in Redis is told of a loss, although no record follows', async () => {
+    await using troupe = await open({ driver: connect() })
+    const topic = troupe.topic(defineTopic('brief', { partitions: 1, retention: 1 }))
+    await topic.reset('slow', 'earliest')
+    await topic.publish(1)
+    await expect.poll(async () => (await topic.partitions())[0]?.records, { timeout: 30_000 }).toBe(0)
+    await expect(gather(topic.subscribe({ group: 'slow' }))).rejects.toMatchObject({ code: 'COMPACTED' })
+  })
+
+  test('a new group in Redis loses no records that were over the limit before it began', async () => {
+    await using troupe = await open({ driver: connect() })
+    await troupe.topic(defineTopic('long', { partitions: 1 })).publishAll([...Array(5000).keys()])
+    const topic = troupe.topic(defineTopic('long', { partitions: 1, maxRecords: 1 }))
+    await topic.publish('last')
+    for await (const { records } of topic.subscribe({ group: 'new' })) {
+      expect(records).toMatchObject([{ value: 'last' }])
+      break
+    }
   })
 
   test('the program of the guide page about Redis runs', async () => {

@@ -95,11 +95,12 @@ export class NatsTopics implements Topics {
   starts(topic: NamedTopic, from: Position, signal: AbortSignal): Promise<readonly number[]> {
     return this.#api.client.run({ signal }, async (deadline) => {
       const target = await this.#catalog.find(topic, deadline)
-      const end = (await streamInfo(this.#api, target.stream, deadline))?.state.last_seq ?? 0
+      const { state } = (await streamInfo(this.#api, target.stream, deadline)) ?? {}
+      const [first, end] = [Math.max(0, (state?.first_seq ?? 0) - 1), state?.last_seq ?? 0]
       const offsetOf = async (partition: number): Promise<number> => {
-        if (typeof from === 'string') return from === 'earliest' ? 0 : end
+        if (typeof from === 'string') return from === 'earliest' ? first : end
         if ('time' in from) return offsetSince(this.#api, target, { partition, time: from.time }, deadline)
-        const given = from.offsets.get(partition) ?? 0n
+        const given = from.offsets.get(partition) ?? BigInt(first)
         return Number(checkOffset(given, { topic: target.name, partition, end: BigInt(end) }))
       }
       return Promise.all(Array.from({ length: target.partitions }, (_, partition) => offsetOf(partition)))

@@ -149,7 +149,8 @@ export class PartitionReader {
       done()
       return undefined
     }
-    reportGap(this.#parts, { topic: topic.name, partition }, this.#next ?? 0n, offset)
+    // RabbitMQ does not tell where a stream begins, so a new group has the offset 0 too.
+    if (this.#next) reportGap(this.#parts, { topic: topic.name, partition }, this.#next, offset)
     this.#next = offset + 1n
     this.#received++
     this.#waiting.push({ record: { topic: topic.name, partition, offset, time: sentAt, key, payload, headers }, done })

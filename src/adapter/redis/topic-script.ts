@@ -11,6 +11,8 @@ import { CALLS, forEachCall, KEEP_RULES, type Script, scriptOf } from './script.
 
 /** How many bytes of records one call reads. */
 const PAGE_BYTES = 1_048_576
+/** How many records of a partition one call deletes at most. */
+export const TRIMMED_RECORDS = 1000
 
 const LIBRARY = `
 local base, call = KEYS[1], redis.call
@@ -41,7 +43,7 @@ local function trim(partition)
   local rules = stored and cjson.decode(stored) or {}
   if not (rules.keepMs or rules.keepCount or rules.keepBytes) then return end
   local stream, bytes, unread = key('p' .. partition), 'bytes' .. partition, nil
-  for _ = 1, 1000 do
+  for _ = 1, ${TRIMMED_RECORDS} do
     local oldest = oldestOf(stream)
     if not oldest then return end
     local isOld = rules.keepMs and oldest[2][8] + rules.keepMs <= now

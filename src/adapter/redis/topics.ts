@@ -27,7 +27,7 @@ import type { Argument } from './link.ts'
 import type { RedisParts } from './parts.ts'
 import { rulesWriter } from './queue-calls.ts'
 import { listOf, numberOf, type Reply, textOf } from './reply.ts'
-import { TOPIC_SCRIPTS } from './topic-script.ts'
+import { TOPIC_SCRIPTS, TRIMMED_RECORDS } from './topic-script.ts'
 
 /** The rules that the stored text leaves out. */
 export const NO_LIMITS: object = { keepMs: Infinity, keepBytes: Infinity, keepCount: Infinity }
@@ -90,15 +90,17 @@ export class RedisTopics implements Topics {
 
   /** Finds the offsets of a position, by partition. */
   starts({ name, rules }: NamedTopic, from: Position, signal: AbortSignal): Promise<readonly number[]> {
-    const offsetOf = async (_: unknown, partition: number): Promise<number> => {
-      if (from === 'earliest') return 0
+    const offsetOf = async (partition: number, known = 0): Promise<number> => {
       if (typeof from === 'object' && 'time' in from)
         return numberOf(await this.run('seek', name, [partition, from.time], signal))
-      const end = numberOf(listOf(await this.run('describe', name, [partition, 0], signal))[1])
+      const [first = 0, end = 0] = listOf(await this.run('describe', name, [partition, 0], signal)).map(numberOf)
       if (from === 'latest') return end
-      return Number(checkOffset(from.offsets.get(partition) ?? 0n, { topic: name, partition, end: BigInt(end) }))
+      // Begin after the records that have expired and are not deleted yet, or they would count as lost.
+      if (from === 'earliest') return first - known < TRIMMED_RECORDS ? first : offsetOf(partition, first)
+      const given = from.offsets.get(partition) ?? BigInt(first)
+      return Number(checkOffset(given, { topic: name, partition, end: BigInt(end) }))
     }
-    return Promise.all(Array.from({ length: rules.partitions }, offsetOf))
+    return Promise.all(Array.from({ length: rules.partitions }, (_, partition) => offsetOf(partition)))
   }
 
   async page(
@@ -177,7 +179,9 @@ export class RedisTopics implements Topics {
         return read(partition)
       }
       times.set(partition, page.records.at(-1)?.time ?? page.before)
-      reportGap(reading, { topic: name, partition }, BigInt(from), page.records[0]?.offset ?? 0n)
+      const first = page.records[0]?.offset ?? BigInt(page.end)
+      reportGap(reading, { topic: name, partition }, BigInt(from), first)
+      next.set(partition, Number(first))
       return { partition, ...page }
     }
     const wakeup = new Wakeup()

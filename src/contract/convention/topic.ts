@@ -47,14 +47,15 @@ export function recordsBehind({ committed, end, lagRecords }: GroupOffsets['part
 }
 
 /**
- * Reports the offsets before `next` that a reader has expected and will not get. A reader at offset 0 has asked for the
- * oldest record, so it misses none.
+ * Reports the offsets before `next` that a reader has expected and will not get. Without a group, a reader at offset 0 has
+ * asked for the oldest record, so it misses none.
  */
 export function reportGap(
-  { onSkipped }: Pick<SubscribeOptions, 'onSkipped'>,
+  { onSkipped, group }: Pick<SubscribeOptions, 'onSkipped' | 'group'>,
   { topic, partition }: { readonly topic: string; readonly partition: number },
   expected: bigint,
   next: bigint,
 ): void {
-  if (expected > 0n && next > expected) onSkipped?.({ topic, partition, count: Number(next - expected), next })
+  if (next > expected && (expected > 0n || group !== undefined))
+    onSkipped?.({ topic, partition, count: Number(next - expected), next })
 }
