@@ -26,6 +26,7 @@ const RULES = { partitions: 19, keepMs: NO_LIMIT, keepBytes: NO_LIMIT, keepCount
 class Scene {
   readonly world = new World({ shards: 1 })
   readonly batches: AsyncIterator<RecordBatch>
+  readonly draining = new AbortController()
   /** The newest stream of each partition. */
   readonly #streams = new Map<number, { readonly id: number; readonly offset: number }>()
 
@@ -37,7 +38,8 @@ class Scene {
       return 'ignore'
     }
     const { topics } = this.world.driver()
-    this.batches = topics.subscribe({ name: 't', rules: RULES }, { group: 'g', batch: 1 })[Symbol.asyncIterator]()
+    const options = { group: 'g', batch: 1, draining: this.draining.signal }
+    this.batches = topics.subscribe({ name: 't', rules: RULES }, options)[Symbol.asyncIterator]()
   }
 
   async join(lease: number): Promise<void> {
@@ -123,4 +125,18 @@ test('if the shard refuses a commit, the error names the lost partition', async 
   world.machine(0).apply(deletion.finish(0, LEVEL), () => {})
   await expect(world.time.until(batch.commit({}))).rejects.toThrow("has lost partition 3 of 't'")
   await world.time.until(Promise.resolve(scene.batches.return?.()))
+})
+
+test('the last member of a group can commit its batch while it drains', async () => {
+  const scene = new Scene()
+  const { time } = scene.world
+  const first = scene.batches.next()
+  await time.advance(100)
+  await scene.deliver(3)
+  const { value: batch } = await time.until(first)
+  scene.draining.abort()
+  await time.advance(100)
+  await time.until(batch.commit({}))
+  expect(batch.lost.aborted).toBe(false)
+  await time.until(Promise.resolve(scene.batches.return?.()))
 })
