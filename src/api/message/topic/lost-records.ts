@@ -35,6 +35,6 @@ export function endingAtLoss(group: string, subscribe: Subscribe): AsyncIterable
 function lossOf(group: string, { topic, partition, count, next }: SkippedRecords): TroupeError {
   return new TroupeError(
     'COMPACTED',
-    `a limit of '${topic}' has deleted ${count} records of partition ${partition} that the group '${group}' had not read. To go on without them, pass \`onSkipped\`, or end the members and run \`troupe topic reset ${topic} ${group} --to ${partition}:${next}\``,
+    `a limit has deleted ${count} records of partition ${partition} before a group read them: '${group}' of '${topic}'. To go on without them, pass \`onSkipped\`, or end the members and run \`troupe topic reset ${topic} ${group} --to ${partition}:${next}\``,
   )
 }
