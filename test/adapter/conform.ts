@@ -86,8 +86,8 @@ async function handleOrders(driver: FacetDriver): Promise<{ readonly ann: number
   return { ann: isOrdered ? ann : ann.sort((a, b) => a - b), failures: failures.sort((a, b) => a - b) }
 }
 
-/** Expects that a group which has committed nothing is told of a loss, and that one which begins after it is not. */
-export async function expectFirstLossTold(driver: FacetDriver): Promise<void> {
+/** Returns what a group at offset 0 first gets after a loss, what it gets after a reset, and what a new group gets. */
+export async function afterFirstLoss(driver: FacetDriver): Promise<readonly unknown[]> {
   await using troupe = (await open({ driver })) as Troupe
   const topic = troupe.topic(defineTopic<number>('shorter', { partitions: 1, maxRecords: 2 }))
   await topic.reset('early', 'earliest')
@@ -96,9 +96,9 @@ export async function expectFirstLossTold(driver: FacetDriver): Promise<void> {
     for await (const { records } of topic.subscribe({ group })) return records[0]?.value
     return undefined
   }
-  await expect(first('early')).rejects.toMatchObject({ code: 'COMPACTED' })
+  const told = await first('early').catch(({ code }: { code: string }) => code)
   await topic.reset('early', 'earliest')
-  expect([await first('early'), await first('late')]).toEqual([3, 3])
+  return [told, await first('early'), await first('late')]
 }
 
 /** Returns what a group learns that begins at offset 1 of a topic which has kept only the offsets 3 and 4. */

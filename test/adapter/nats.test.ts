@@ -3,7 +3,7 @@ import { type NatsDriver, nats } from '../../src/adapter/nats/nats.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll } from '../process/os-process.ts'
-import { conform, expectFirstLossTold, skippedOn } from './conform.ts'
+import { afterFirstLoss, conform, skippedOn } from './conform.ts'
 import { hasNats, NatsServer } from './nats-server.ts'
 
 /** The facets of a driver that NATS does not support. */
@@ -37,5 +37,7 @@ describe.skipIf(!hasNats)('the NATS driver (these tests are skipped without nats
     expect(await skippedOn(connect())).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
   })
 
-  test('a group in NATS that has lost the first records of a topic fails', () => expectFirstLossTold(connect()))
+  test('a group in NATS that has lost the first records of a topic fails', async () => {
+    expect(await afterFirstLoss(connect())).toEqual(['COMPACTED', 3, 3])
+  })
 })

@@ -5,7 +5,7 @@ import { defineMap, defineTopic, open } from '../../src/entry/index.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll } from '../process/os-process.ts'
-import { conform, expectFirstLossTold, skippedOn } from './conform.ts'
+import { afterFirstLoss, conform, skippedOn } from './conform.ts'
 import { outputOfPage } from './page.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
 
@@ -69,7 +69,9 @@ describe.skipIf(!hasRedis)('the driver for Redis (these tests are skipped withou
     expect(await skippedOn(connect())).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
   })
 
-  test('a group in Redis that has lost the first records of a topic fails', () => expectFirstLossTold(connect()))
+  test('a group in Redis that has lost the first records of a topic fails', async () => {
+    expect(await afterFirstLoss(connect())).toEqual(['COMPACTED', 3, 3])
+  })
 
   test('a group in Redis is told of a loss, although no record follows', async () => {
     await using troupe = await open({ driver: connect() })
