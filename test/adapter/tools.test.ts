@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { defineQueue, type OpenOptions, open, type Troupe } from '../../src/entry/index.ts'
+import { z } from 'zod'
+import { defineQueue, defineTopic, type OpenOptions, open, type Troupe } from '../../src/entry/index.ts'
 import { keyOf } from '../../src/platform/telemetry/http-key.ts'
 import { driverOfUrl } from '../../src/tool/cli/client/engine-url.ts'
 import { makeToken } from '../../src/tool/server/access/token.ts'
@@ -81,6 +82,21 @@ function testQueuesAndTopics(address: () => string): void {
     await expect
       .poll(metrics, POLL)
       .toMatch(/_messages\{queue="mails",state="waiting"\} 2\n.*_records\{topic="orders",group="billing"\} 1\n/s)
+  })
+
+  test('`doctor` names the offset of the record before which a group has stopped', async () => {
+    const { troupe } = await serve({ driver: await driverOfUrl(address()) })
+    await troupe.topic(defineTopic('prices', { partitions: 1 })).publishAll([1, 2, 'three', 4], { key: 'tea' })
+    const prices = troupe.topic(defineTopic('prices', { partitions: 1, schema: z.number() }))
+    const read: number[] = []
+    const reading = async (): Promise<void> => {
+      for await (const { records } of prices.subscribe({ group: 'till', autoCommit: true }))
+        read.push(...records.map(({ value }) => value))
+    }
+    void reading()
+    const doctor = async (): Promise<string> => (await onEngine(address(), 'doctor --json')).out
+    await expect.poll(doctor, POLL).toContain("has not passed offset 2 of partition 0 of 'prices'")
+    expect(read).toEqual([1, 2])
   })
 
   test('a request needs a token with its right, and the audit lists the actions of administrators', async () => {

@@ -47,6 +47,8 @@ export class RedisTopics implements Topics {
   readonly #parts: RedisParts
   readonly #groups = new OpenFeeds()
   readonly #known = new KnownRules()
+  /** The topics that a first record enters. Later records wait too, so that they do not overtake it. */
+  readonly #entering = new Map<string, Promise<unknown>>()
   /** Counts records without a key, to spread them over the partitions. */
   #records = 0
 
@@ -65,7 +67,20 @@ export class RedisTopics implements Topics {
     const partition = key === '' ? this.#records++ % rules.partitions : partitionOf(key, rules.partitions)
     const shared = { script: TOPIC_SCRIPTS.publish, key: names.topic(name), first: rulesText(rules) }
     const given = [partition, key, encodeHeaders(headers), payload]
-    if (this.#known.isNew(name, rules)) await link.calls.run(options, (signal) => this.#enter(topic, signal))
+    const isFirst = this.#known.isNew(name, rules)
+    const entering = isFirst
+      ? link.calls.run(options, (signal) => this.#enter(topic, signal))
+      : this.#entering.get(name)
+    if (entering !== undefined) {
+      this.#entering.set(name, entering)
+      try {
+        await entering
+      } catch (error) {
+        if (isFirst) throw error
+      } finally {
+        if (this.#entering.get(name) === entering) this.#entering.delete(name)
+      }
+    }
     const { reply } = await batches.run({ ...shared, isRepeatable: false }, given, options)
     const [offset, partitions] = listOf(reply).map(numberOf)
     if (partitions !== undefined) throw otherPartitions(name, partitions)
