@@ -11,7 +11,6 @@ import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import { checkKeyOf, checkValue } from '../data/key.ts'
-import type { DroppedFields } from '../data/map/dropped-fields.ts'
 import { checkedExpiry, EXPIRY_OPTIONS, expiryOf, type Lifetime } from '../data/map/expiry.ts'
 import type { MapDefinition } from '../data/map/map.ts'
 import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
@@ -61,8 +60,6 @@ export class EffectBuffer {
   #limited: Set<Lifetime & { readonly name: string }> | undefined
   /** Whether some effects wait for an asynchronous schema. */
   isAsync = false
-  /** What schemas have dropped from the keys that a transaction has read, by their `entryName`. */
-  dropped: Map<string, DroppedFields> | undefined
 
   /** @param left returns the options of a call that ends with the transaction */
   constructor(parts: EffectParts, left: () => CallOptions = () => NO_OPTIONS) {
@@ -107,13 +104,13 @@ export class EffectBuffer {
     const { name, schema } = map
     checkValue(key, value)
     const codec = this.#codec.for(map)
-    const dropped = this.dropped?.get(entryName(name, key))
-    const setting = (bytes: Uint8Array): Effect => ({ type: 'set', map: name, key, value: bytes, ...expiry })
-    const change = whenValid({ schema, codec }, value, `the value for '${key}'`, (valid) =>
-      dropped?.isEmpty === false && dropped.schema === schema
-        ? dropped.keep(value, codec.encode(valid)).then(setting)
-        : setting(codec.encode(valid)),
-    ) as Effect | Promise<Effect>
+    const change = whenValid<Effect>({ schema, codec }, value, `the value for '${key}'`, (valid) => ({
+      type: 'set',
+      map: name,
+      key,
+      value: codec.encode(valid),
+      ...expiry,
+    }))
     const earlier = expiry.keepTtl === true ? this.changeOf(name, key) : undefined
     this.#change(map, key, earlier === undefined ? change : keepingTtl(earlier, change))
     if (map.limit !== undefined) this.#limited = (this.#limited ?? new Set()).add(map)
@@ -121,7 +118,6 @@ export class EffectBuffer {
 
   delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void {
     checkEntry(map, key)
-    this.dropped?.delete(entryName(map.name, key))
     this.#change(map, key, { type: 'delete', map: map.name, key })
   }
 

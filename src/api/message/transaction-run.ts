@@ -23,7 +23,6 @@ import type {
 } from '../../contract/contract.ts'
 import { haveOneMoment } from '../../contract/convention/moment.ts'
 import { NO_OPTIONS, plainFence } from '../data/call.ts'
-import { DroppedFields } from '../data/map/dropped-fields.ts'
 import type { MapDefinition, MapEntry, Versioned } from '../data/map/map.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
 import type { UpdateQueues } from '../data/map/update-queue.ts'
@@ -59,10 +58,7 @@ export interface Transaction {
     map: MapDefinition<Value, Input>,
     options?: TransactionScanOptions,
   ): Promise<MapEntry<Value>[]>
-  /**
-   * Writes a key when the transaction commits. `ttl` and `keepTtl` work as in `map.set`. If the transaction has read the
-   * key, fields that the schema does not know stay, as in `map.update`.
-   */
+  /** Writes a key when the transaction commits. `ttl` and `keepTtl` work as in `map.set`. */
   set<Value, Input>(
     this: void,
     map: MapDefinition<Value, Input>,
@@ -319,7 +315,7 @@ export class TransactionRun implements Transaction {
       const change = this.#effects.changeOf(map.name, key)
       if (change !== undefined) {
         const changed = await change
-        return changed.type === 'set' ? await this.#ownValue(map, key, changed.value) : undefined
+        return changed.type === 'set' ? (parts.codec.decode(changed.value) as Value) : undefined
       }
       const gate = parts.definitions?.use(map)
       if (gate !== undefined) await gate.pass(this.#left())
@@ -349,7 +345,7 @@ export class TransactionRun implements Transaction {
     for (const { value: bytes, ...entry } of await this.#scans.scan(scan, changes)) {
       try {
         const isOwn = entry.revision === 0n
-        const value = await (isOwn ? this.#ownValue(map, entry.key, bytes) : this.#storedValue(map, entry.key, bytes))
+        const value = isOwn ? (parts.codec.decode(bytes) as Value) : await this.#storedValue(map, entry.key, bytes)
         entries.push({ ...entry, value })
       } catch (error) {
         if (end.signal?.aborted === true || parts.closed.aborted || isTroupeError(error, 'TIMEOUT')) throw error
@@ -378,24 +374,12 @@ export class TransactionRun implements Transaction {
     }
   }
 
-  /** The schema has checked a value that this run has set, but must hide the fields that were kept. */
-  #ownValue<Value, Input>(map: MapDefinition<Value, Input>, key: string, bytes: Uint8Array): Value | Promise<Value> {
-    const hasKept = this.#effects.dropped?.get(entryName(map.name, key))?.isEmpty === false
-    return hasKept ? this.#storedValue(map, key, bytes) : (this.#call.parts.codec.decode(bytes) as Value)
-  }
-
   #storedValue<Value, Input>(map: MapDefinition<Value, Input>, key: string, bytes: Uint8Array): Value | Promise<Value> {
     const { parts, end } = this.#call
     const value = parts.codec.decode(bytes)
     if (map.schema === undefined) return value as Value
     const valid = validate(map.schema, value, `the stored value of '${key}'`)
-    const name = entryName(map.name, key)
-    const known = this.#effects.dropped?.get(name)
-    const isKnown = known?.bytes === bytes && known.schema === map.schema
-    const dropped = isKnown ? known : new DroppedFields(map.schema, parts.codec, key, bytes)
-    this.#effects.dropped = (this.#effects.dropped ?? new Map()).set(name, dropped)
-    if (!(valid instanceof Promise)) return dropped.note(valid)
-    return within(valid, `the schema of '${map.name}'`, end, parts).then((late) => dropped.note(late))
+    return valid instanceof Promise ? within(valid, `the schema of '${map.name}'`, end, parts) : valid
   }
 
   /** The first answer for a key counts, so that the function always sees the same value. */

@@ -11,8 +11,7 @@ type Parts = ReadonlyMap<unknown, unknown>
 type Kept = readonly [holder: Fields, name: string, content: unknown]
 
 export class DroppedFields {
-  readonly schema: StandardSchema
-  readonly bytes: Uint8Array
+  readonly #schema: StandardSchema
   readonly #codec: ValueCodec
   readonly #key: string
   /** A copy that neither the schema nor the program has touched. */
@@ -24,22 +23,17 @@ export class DroppedFields {
   readonly #dropped = new Map<unknown, readonly string[]>()
   #isMisaligned = false
 
-  constructor(schema: StandardSchema, codec: ValueCodec, key: string, bytes: Uint8Array) {
-    this.schema = schema
-    this.bytes = bytes
+  /** `read` is the output of the schema for `bytes`, before the program can change it. */
+  constructor(schema: StandardSchema, codec: ValueCodec, key: string, [bytes, read]: readonly [Uint8Array, unknown]) {
+    this.#schema = schema
     this.#codec = codec.unchecked
     this.#key = key
     this.#stored = codec.decode(bytes)
+    this.#compare(read, this.#stored)
   }
 
   get isEmpty(): boolean {
     return this.#dropped.size === 0
-  }
-
-  /** Call this with the output of the schema, before the program can change it. */
-  note<Value>(read: Value): Value {
-    this.#compare(read, this.#stored)
-    return read
   }
 
   #compare(read: unknown, stored: unknown): void {
@@ -67,7 +61,7 @@ export class DroppedFields {
     const reading = async (): Promise<Uint8Array> => {
       try {
         const copy = this.#codec.decode(this.#codec.encode(next))
-        return this.#codec.encode(await validate(this.schema, copy, 'the next value'))
+        return this.#codec.encode(await validate(this.#schema, copy, 'the next value'))
       } catch (cause) {
         throw this.#skew('the schema refuses the next value with them', cause)
       }

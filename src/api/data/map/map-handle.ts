@@ -379,8 +379,9 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
           const stored = found ?? (await this.#stored(key, left))
           const current = await this.#versioned(key, stored, end)
           const dropped =
-            this.#schema && stored.value && new DroppedFields(this.#schema, this.#codec, key, stored.value)
-          dropped?.note(current?.value)
+            this.#schema &&
+            stored.value &&
+            new DroppedFields(this.#schema, this.#codec, key, [stored.value, current?.value])
           const changed = await this.#changedValue(key, change(current?.value), { ...end, slot, held }, dropped)
           return { ...changed, current }
         }

@@ -49,7 +49,6 @@ describe.each([
   ['`update`', update, {}],
   ['`update` with an asynchronous schema', update, { schema: older.refine(async () => true) }],
   ['`update` of a Paxos map', update, { consensus: 'paxos' }],
-  ['a transaction', transact, {}],
 ])('%s', (_, way, options) => {
   test.each<[string, object, Change, object]>([
     ['at any depth', { x: 1, main: A }, (v) => ({ ...v, main: { n: 5 } }), { x: 1, main: { ...A, n: 5 } }],
@@ -104,22 +103,9 @@ test('fields that the schema would refuse in the next value stop the change', as
   expect(await changed(update, { name: 'a', x: 1 }, () => ({ name: 'b' }), { schema })).toBe('VERSION_SKEW')
 })
 
-test('a transaction keeps the fields through several changes of a key, and never sees them', async () => {
-  const twice: Way = (troupe, map) =>
-    troupe.transaction(async (t) => {
-      for (const n of [1, 2]) {
-        const value = await t.get(map, 'k')
-        expect(value?.items).toEqual([{ n }])
-        for (const one of value?.items ?? []) one.n++
-        t.set(map, 'k', value)
-      }
-    })
-  expect(await changed(twice, { items: [A] }, () => {})).toEqual({ name: 'none', items: [{ ...A, n: 3 }] })
-})
-
 test.each<[string, Way]>([
   ['`set`', (troupe, map) => troupe.map(map).set('k', {})],
-  ['a transaction that has not read the key', (troupe, map) => troupe.transaction((t) => t.set(map, 'k', {}))],
+  ['`set` in a transaction that has read the key', transact],
 ])('%s replaces all', async (_, way) => {
-  expect(await changed(way, { x: 1 }, () => {})).toEqual({ name: 'none', items: [] })
+  expect(await changed(way, { x: 1 }, () => ({}))).toEqual({ name: 'none', items: [] })
 })
