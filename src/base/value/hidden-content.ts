@@ -12,6 +12,8 @@ const PRIVATE_NAME = /\.#([\p{ID_Continue}$]+)(?![\p{ID_Continue}$(])/gu
 const PRIVATE_FIELD = /(?<!\.|\bstatic\s*)#([\p{ID_Continue}$]+)(?![\p{ID_Continue}$]|\s*\()/gu
 /** Properties that the language, compilers and fake timers add. */
 const NO_CONTENT: ReadonlySet<string> = new Set(['constructor', 'lastIndex', '__esModule'])
+/** Matches the symbols with which `EventEmitter` and Immer mark instances. */
+const MARK = /^Symbol\((?:kCapture|shapeMode|immer-draftable)\)$/
 /** Matches private fields as TypeScript, Babel, SWC and esbuild compile them, and as people write them by hand. */
 const WEAK_MAP = /\.get\(this\)|(?:private_?field_?(?:init|get)\w*\)?|__privateGet)\(this,/i
 /** Matches the same after a minifier, and some innocent calls. */
@@ -72,12 +74,12 @@ export class HiddenContent {
   lossInJson(value: object): Loss | undefined {
     const kind = kindOf(value)
     if (['Array', 'Number', 'String', 'Boolean'].includes(kind) || ArrayBuffer.isView(value)) return undefined
-    const { hasPrivateFields, hasMethods, member } = this.#traitsOf(value)
+    const { hasPrivateFields, member } = this.#traitsOf(value)
     if (kind === 'Error' && !hasPrivateFields) return { what: 'its message' }
     if (kind === 'Map' || kind === 'Set' || (kind !== 'Object' && Object.keys(value).length === 0))
       return { what: 'its content', isRefused: true }
-    const isInstance = kind === 'Object' && (hasMethods || member !== undefined)
-    return hasPrivateFields || isInstance ? this.lossOf(value, false) : undefined
+    // A class keeps a property out of JSON by hiding it. Only a getter suggests that a reader needs it.
+    return hasPrivateFields || (kind === 'Object' && member !== undefined) ? this.lossOf(value, false) : undefined
   }
 
   #traitsOf(value: object): Traits {
@@ -153,7 +155,7 @@ function isState(value: object, key: string | symbol, isInstance: boolean): bool
 
 function droppedKeys(value: object, kind: string, keepsErrors: boolean): readonly (string | symbol)[] {
   if (kind === 'Error') return droppedOfError(value as Error, keepsErrors)
-  return [...droppedNames(value, kind), ...Object.getOwnPropertySymbols(value)]
+  return [...droppedNames(value, kind), ...Object.getOwnPropertySymbols(value).filter((key) => !MARK.test(String(key)))]
 }
 
 function droppedNames(value: object, kind: string): readonly string[] {
@@ -162,7 +164,8 @@ function droppedNames(value: object, kind: string): readonly string[] {
   const indexes = ArrayBuffer.isView(value) && 'length' in value ? Number(value.length) : 0
   if (indexes > MOST_INDEXES || (indexes > 0 && [kind, 'Buffer'].includes(classOf(value)))) return []
   const fields = Object.keys(value)
-  if (kind !== 'Object' && fields.length > indexes) return fields.slice(indexes)
+  if (kind !== 'Object' && fields.length > indexes && !Object.hasOwn(value, Symbol.toStringTag))
+    return fields.slice(indexes)
   const names = Object.getOwnPropertyNames(value)
   if (names.length === fields.length) return []
   return names.filter((name) => !NO_CONTENT.has(name) && !Object.prototype.propertyIsEnumerable.call(value, name))

@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events'
 import { runInNewContext, runInThisContext } from 'node:vm'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { JsonValues } from '../../../../src/adapter/shared/value/json-value.ts'
@@ -137,6 +138,25 @@ test("JSON's rules refuse bigints, cycles and lost content, which a lenient code
 
 test.each([new Map(), Object.assign([1], { total: 7 })])('the JSON of drivers refuses %o with its path', (part) => {
   expect(() => new JsonValues().toJson(codec.encode({ a: [part] }))).toThrow(/^value.a\[0\] .*\((Map|Array)/)
+})
+
+test('the marks of libraries and the tag of a plain object refuse nothing', () => {
+  class Cart extends EventEmitter {
+    readonly a = 1
+  }
+  for (const value of [
+    Object.assign(new Cart(), { [Symbol.for('immer-draftable')]: true }),
+    { a: 1, [Symbol.toStringTag]: 'Module' },
+  ])
+    expect(codec.decode(codec.encode(value))).toMatchObject({ a: 1 })
+})
+
+test('JSON leaves out the hidden properties of an instance, unless a getter may show them', () => {
+  const json = codec.for({ values: 'json' })
+  const instance = (member: string): unknown =>
+    runInThisContext(`Object.defineProperty(new class A { b = 1; ${member}() {} }, 'req', { value: {} })`)
+  expect([json.decode(json.encode(instance('save'))), warnings]).toEqual([{ b: 1 }, []])
+  expect(() => json.encode(instance('get a'))).toThrow('`req` in JSON')
 })
 
 test('Socket.IO keeps dates and bytes of another realm, and warns of an emptied set', () => {
