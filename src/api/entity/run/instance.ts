@@ -283,6 +283,8 @@ export class Instance implements Before {
       run.end()
       handlers?.ended('entity', name, clock.now() - began, false)
       began = undefined
+      // Nobody reads the result of a timer.
+      if (request.due !== undefined) result = undefined
       const reply = copyFor(request, result, this.#shard.parts.codec.for(this.definition))
       const next = run.nextState()
       const emitted = run.hasEffects ? tracedEffects(this.#shard.parts.tracer, await run.effects()) : NO_EFFECTS

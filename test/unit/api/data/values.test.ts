@@ -118,6 +118,21 @@ describe('an object with private fields', () => {
     await expect(world.until(scene({})[path]())).rejects.toThrow('.price, of class Money')
   })
 
+  test('may be the result of a timer, which nobody reads', async () => {
+    const entity = defineEntity('timed', {
+      state: () => ({ rings: 0 }),
+      handlers: {
+        wind: (self) => self.setTimer('ring', { delay: 10 }),
+        ring: (self) => ({ ...sent, rings: ++self.state.rings }),
+        rings: (self) => self.state.rings,
+      },
+    })
+    const handle = open(entity).entity(entity, 'a')
+    await world.until(handle.wind())
+    await world.pass(1000)
+    expect(await world.until(handle.rings())).toBe(1)
+  })
+
   const child = defineWorkflow('child', (run) => run.signal('go'))
   test.each<[string, (run: WorkflowRun) => unknown]>([
     ['returns', () => sent],
