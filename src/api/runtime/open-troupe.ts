@@ -4,6 +4,7 @@ import { checkedDuration, type Duration } from '../../base/duration.ts'
 import { lazy } from '../../base/lazy.ts'
 import { randomId } from '../../base/random.ts'
 import { DEFAULT_DRAIN_MS, detached } from '../../base/time.ts'
+import { Once } from '../../call/once.ts'
 import { publicCall, publicCalls } from '../../call/public-call.ts'
 import type { CallOptions, Connection, Fence, OperationOutcome } from '../../contract/contract.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
@@ -182,7 +183,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
       trimmer: new Trimmer({ ...ports, driver: untraced, log: parts.log }),
       computations: lazy(() => new Computations(ports)),
-      definitions: this.#definitionsOf(parts, { ...ports, ...calls, driver: untraced, traced }),
+      definitions: this.#definitionsOf(parts, { ...ports, ...calls, driver: untraced, traced, lists: new Once() }),
       engineClock: new EngineClock(clock, untraced),
       updates: new UpdateQueues(),
       writes: new WriteQueues(),

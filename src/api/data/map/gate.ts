@@ -3,9 +3,10 @@
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { lazy } from '../../../base/lazy.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import type { Once } from '../../../call/once.ts'
 import { isTransient, LONG_PAUSES, type RetryPorts, retry } from '../../../call/retry.ts'
 import type { UnfinishedWrites } from '../../../call/unfinished-writes.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import type { CallOptions, MapSize } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { outside } from '../../../contract/middleware/within.ts'
 import { methodOf, wrapDriver } from '../../../contract/middleware/wrap.ts'
@@ -37,6 +38,8 @@ export interface GatePorts extends RetryPorts {
   readonly opener: MapOpener
   readonly closed: AbortSignal
   readonly unfinished: UnfinishedWrites
+  /** The lists of maps that are under way. Many new maps at once would otherwise each list all others. */
+  readonly lists: Once<readonly MapSize[]>
 }
 
 export class Gate {
@@ -95,12 +98,12 @@ export class Gate {
 
   async #hidden(timeout: Millis): Promise<readonly MapIdentity[]> {
     const map = this.#map
-    const { driver, opener } = this.#ports
+    const { driver, opener, lists } = this.#ports
     const isFilled =
       map.kind === 'eventual'
         ? (await driver.eventualMaps.list(CALL)).some(({ name }) => name === map.name)
         : map.kind === 'strong' && (await hasKeys(driver.maps, map.name, timeout).catch(() => false))
-    if (isFilled || (await this.#others(timeout)).length === 0) return []
+    if (isFilled || (await this.#others(timeout, lists)).length === 0) return []
     const entryOf = async <Value>(topic: 'accepted' | 'converting'): Promise<Value | undefined> => {
       const read = (options: object): Promise<{ readonly value: Value } | undefined> =>
         catalogueOf<Value>(opener).get(entryKey(topic, map.name), options)
@@ -117,7 +120,7 @@ export class Gate {
   }
 
   /** Lists the namesakes that have keys; none if this map has keys too. */
-  async #others(timeout: Millis): Promise<readonly MapIdentity[]> {
+  async #others(timeout: Millis, lists?: GatePorts['lists']): Promise<readonly MapIdentity[]> {
     const map = this.#map
     const { driver, opener } = this.#ports
     const name = shortName(map.name)
@@ -125,11 +128,11 @@ export class Gate {
     const nearest = async (error: unknown): Promise<readonly MapIdentity[]> => {
       if (isTroupeError(error, 'UNSUPPORTED')) return probeMaps(driver, opener, name, CALL)
       const options = { ...(isEventual ? { timeout } : CALL), enough: 1, read: 'local' } as const
-      const listed = listMaps(driver, options, map.kind === 'paxos' ? [name] : [])
+      const listed = listMaps(driver, options, map.kind === 'paxos' ? [name] : [], lists)
       // A node answers for an eventually consistent map even if it reaches no replica of some shard.
       return isEventual ? listed.catch(() => []) : listed
     }
-    const all = await listMaps(driver, { timeout, enough: 1 }, [name]).catch(nearest)
+    const all = await listMaps(driver, { timeout, enough: 1 }, [name], lists).catch(nearest)
     return all.some((other) => isSameMap(other, map)) ? [] : all.filter((other) => shortName(other.name) === name)
   }
 }

@@ -4,6 +4,7 @@ import { defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DIRECTORY_PLACEMENT, HASH_RANGE_PLACEMENT, RANGE_PLACEMENT } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
+import type { Once } from '../../../call/once.ts'
 import type { CallOptions, MapLimit, MapSize, Maps, ReadOptions } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
@@ -43,17 +44,23 @@ export async function describeMaps(
   })
 }
 
-/** @param registers the only names of Paxos maps that matter. Default: all, whose list reads each of their keys. */
+/**
+ * @param registers the only names of Paxos maps that matter. Default: all, whose list reads each of their keys.
+ * @param shared lets concurrent calls share one list of the strong maps
+ */
 export async function listMaps(
   driver: CompleteDriver,
   { enough, ...options }: ReadOptions & { readonly enough?: number },
   registers?: readonly string[],
+  shared?: Once<readonly MapSize[]>,
 ): Promise<readonly NamedMap[]> {
   const { name, maps } = driver
-  if (maps.list === undefined)
+  const list = maps.list?.bind(maps, { ...options, ...defined({ enough }) })
+  if (list === undefined)
     throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot list maps: use Troupe's own engine`)
+  const key = `${options.read} ${options.timeout}`
   const [strong, eventual, paxos] = await Promise.all([
-    maps.list({ ...options, ...defined({ enough }) }),
+    shared?.refresh(key, list).finally(() => shared.forget(key)) ?? list(),
     ifSupported(async () => driver.eventualMaps.list(options)),
     ifSupported(async () =>
       registers === undefined ? driver.registers.list(options) : probeRegisters(driver, registers, options),
