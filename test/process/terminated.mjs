@@ -5,14 +5,14 @@ import { defineEntity, defineQueue, defineTopic, open } from 'troupe'
 
 const [options = '{}', kind = 'job', twist = ''] = process.argv.slice(2)
 const say = (/** @type {string} */ text) => process.stdout.write(`${text}\n`)
-const work = async (/** @type {unknown} */ attempt) => {
+const work = async (/** @type {number} */ attempt) => {
   say(`began ${attempt}`)
   await sleep(3_600_000)
 }
 const alarm = defineEntity('alarm', {
   state: () => ({}),
   timerAttempts: 1,
-  handlers: { set: (self) => void self.setTimer('ring', { delay: 1 }), ring: () => work(1) },
+  handlers: { set: (self) => self.setTimer('ring', { delay: 1 }), ring: () => work(1) },
 })
 const troupe = await open({ ...JSON.parse(options), entities: kind === 'timer' ? [alarm] : [] })
 const isFirst = twist === 'first'

@@ -131,7 +131,7 @@ describe('fenced and plain writes', { tags: 'long' }, () => {
 test('`once` keeps its task through an event loop that is blocked for two hours', { tags: 'long' }, async () => {
   scene = await Scene.begin()
   const [first, second] = [scene.application(), scene.application()]
-  let finish = (_: string): void => {}
+  let finish: (result: string) => void = () => {}
   const results = [first.troupe.once('migration', () => new Promise<string>((resolve) => (finish = resolve)))]
   await scene.pass(1000)
   results.push(second.troupe.once('migration', () => 'second'))

@@ -86,7 +86,7 @@ export async function keepingPlace<Answer>(
 export function guarded<Answer>(
   router: Router,
   {
-    verb: { isOrdered, ...verb },
+    verb: { isOrdered: _isOrdered, ...verb },
     asked,
     parts,
     holds = [holdPart({ map: asked.map, key: asked.key }, true)],

@@ -42,8 +42,9 @@ describe('fencing tokens of a lock', () => {
     const holds: Hold[] = []
     const writes: Promise<unknown>[] = []
     const write = ({ name, token }: Hold, key: string) => {
-      writes.push(driver.maps.set('m', key, bytes(`${token}`), { fence: { name, token } }).catch(() => {}))
-      return writes.at(-1)
+      const ended = driver.maps.set('m', key, bytes(`${token}`), { fence: { name, token } }).catch(() => {})
+      writes.push(ended)
+      return ended
     }
     const written = new Map<string, bigint[]>()
     const watching = async () => {
@@ -59,7 +60,8 @@ describe('fencing tokens of a lock', () => {
       holds.push(hold)
       await done(cluster, Promise.all(KEYS.map((key) => write(hold, key))))
       // Let the last four holders write in any order, without waiting for each other.
-      for (const key of KEYS) for (const each of holds.slice(-4)) if (cluster.random.below(3) === 0) write(each, key)
+      for (const key of KEYS)
+        for (const each of holds.slice(-4)) if (cluster.random.below(3) === 0) void write(each, key)
       const node = cluster.nodes[round % 3]
       if (round % 4 === 1) node?.drain(50, () => {})
       await cluster.run(cluster.random.below(20))
