@@ -9,15 +9,15 @@ import { join, posix } from 'node:path'
 const LATER = [
   // `troupe` exports classes of `api/actor/process`, which must exist at once.
   /^api\/actor\/(?!process\/)|^api\/actor\/process\/(deadlock|lost-messages|program|spawn|stop)/,
-  /^api\/data\/(cache\/map-cache|hot-reload|lock\/|map\/((cached|eventual|paxos)-handle|many|remember)|rate-limit)/,
+  /^api\/data\/(cache\/map-cache|hot-reload|lock\/|map\/((cached|eventual|paxos)-handle|dropped-fields|many|remember)|rate-limit)/,
   /^api\/entity\/(call|definition|owner|peer)\//,
   /^api\/message\/(?!activity|returned-values|retry|solitude|worker-problems)/,
   /^api\/runtime\/(absent-broker|actor-parts|backup-option|conversion\/|copy\/|due-work|engine-measures|members|moves|nodes|opening|relay\.|shards)/,
   /^api\/workflow\/(?!call\/workflows)/,
   /^base\/(calendar\/|value\/value-table)/,
-  /^contract\/(convention\/(counter|message|outbox|rate)|middleware\/combined)/,
+  /^contract\/(convention\/(counter|message|outbox|rate)|middleware\/(combined|namespaced))/,
   /^native\/client\/(backup|lease|peer|queue|stream|topic)\//,
-  /^native\/client\/(commit\/attempt|map\/(eventual-watch|scan|trim\.)|migration\/(?!migration|shards)|route\/own-node)/,
+  /^native\/client\/(commit\/(attempt|guarded|holds)|map\/(eventual-watch|trim\.)|migration\/(?!migration|shards)|route\/own-node)/,
   /^platform\/(actor\/thread-peers|disk\/|engine\/|handler\/|local-node|node-start|network\/(certificate|tls)|signals|system\/library|thread\/(?!watchdog))/,
   /^telemetry\/metric\/exposition/,
   /^native\/format\/command\/(lease|queue|topic)/,

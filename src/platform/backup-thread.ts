@@ -7,7 +7,7 @@ import { TroupeError } from '../base/error.ts'
 import { backUpAtOnce, makeLastBackup, releaseIfAlone } from '../native/client/keeper/ending.ts'
 import { FirstStart } from '../native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../native/client/keeper/keeper.ts'
-import { type KeeperPorts, Marks } from '../native/client/keeper/marks.ts'
+import { DirectoryMarks, type KeeperPorts } from '../native/client/keeper/marks.ts'
 import { untilOrphaned } from '../native/client/keeper/orphan.ts'
 import { Ownership } from '../native/client/keeper/ownership.ts'
 import { type Archive, type Failure, failureOf } from '../native/client/keeper/ports.ts'
@@ -54,7 +54,7 @@ function begin(
   const driver = nativeDriver({ ...time, connect, seeds: [''], direct: false, isInProcess: true })
   const changed = (isOriginal: boolean): void => tell({ type: 'marked', isOriginal })
   const ports: KeeperPorts = {
-    marks: new Marks({ ...time, driver, archive: lasting, changed }),
+    marks: new DirectoryMarks({ ...time, driver, archive: lasting, changed }),
     ...time,
     node,
     driver,

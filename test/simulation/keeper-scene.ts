@@ -7,7 +7,7 @@ import { SeededRandom } from '../../src/base/random.ts'
 import { makeLastBackup } from '../../src/native/client/keeper/ending.ts'
 import { FirstStart } from '../../src/native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../../src/native/client/keeper/keeper.ts'
-import { type KeeperPorts, Marks } from '../../src/native/client/keeper/marks.ts'
+import { DirectoryMarks, type KeeperPorts } from '../../src/native/client/keeper/marks.ts'
 import { LEASE_MS, Ownership } from '../../src/native/client/keeper/ownership.ts'
 import type { Archive, BackupPorts, BackupState, Failure } from '../../src/native/client/keeper/ports.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
@@ -96,7 +96,7 @@ export function startKeeper(scene: Scene, archive: Archive, options: KeeperOptio
   const changed = (isOriginal: boolean): void => void Object.assign(keeper, { isOriginal })
   const random = new SeededRandom(++starts)
   const ports: KeeperPorts = {
-    marks: new Marks({ clock: computer, scheduler: computer, driver, archive, random, changed }),
+    marks: new DirectoryMarks({ clock: computer, scheduler: computer, driver, archive, random, changed }),
     clock: computer,
     scheduler: computer,
     node,

@@ -81,7 +81,7 @@ export class DroppedFields {
   /** An object continues the stored one that it is, or else the one whose place it has. */
   #place(made: unknown, next: unknown): readonly Kept[] {
     const kept: Kept[] = []
-    const [heirs, seen] = [new Map<unknown, unknown>(), new Set<unknown>()]
+    const [successors, seen] = [new Map<unknown, unknown>(), new Set<unknown>()]
     let isUnclear = this.#isMisaligned
     let hasNewObject = false
     const visit = (given: unknown, valid: unknown, former: unknown): void => {
@@ -97,8 +97,9 @@ export class DroppedFields {
         for (const name of this.#dropped.get(origin) ?? [])
           if (!parts.has(name)) kept.push([valid, name, (origin as Fields)[name]])
         // The object has moved, and its successor may be a copy or something new.
-        isUnclear ||= kept.length > before && heirs.has(origin) && heirs.get(origin) !== this.#origins.has(given)
-        heirs.set(origin, this.#origins.has(given))
+        isUnclear ||=
+          kept.length > before && successors.has(origin) && successors.get(origin) !== this.#origins.has(given)
+        successors.set(origin, this.#origins.has(given))
       }
       const [givens, formers] = [partsOf(given), partsOf(origin)]
       for (const [step, part] of parts) {
@@ -108,7 +109,7 @@ export class DroppedFields {
       isUnclear ||= kept.length > before && isShuffled(given, valid)
     }
     visit(made, next, this.#stored)
-    if (isUnclear || (hasNewObject && [...this.#dropped.keys()].some((stored) => !heirs.has(stored))))
+    if (isUnclear || (hasNewObject && [...this.#dropped.keys()].some((stored) => !successors.has(stored))))
       throw this.#skew('it is not clear which objects of the next value they belong to')
     return kept
   }

@@ -27,7 +27,7 @@ import { hasKeys, listMaps, probeMaps } from './listing.ts'
 import { hiddenBy, hidingText } from './namesakes.ts'
 
 /** How long a check waits for a majority, before it takes the word of the nearest replicas. */
-const PATIENCE_MS: Millis = 1000
+const MAJORITY_WAIT_MS: Millis = 1000
 const CALL = { timeout: 5000 }
 
 export interface GatePorts extends RetryPorts {
@@ -72,8 +72,8 @@ export class Gate {
 
   call<Result>(options: CallOptions, send: (left: CallOptions) => Promise<Result>): Promise<Result> {
     const ports = this.#ports
-    const patience = Math.min(PATIENCE_MS, Math.ceil((options.timeout ?? DEFAULT_TIMEOUT_MS) / 4))
-    const check = (): Promise<void> => outside(ports, () => this.#check(patience))
+    const timeout = Math.min(MAJORITY_WAIT_MS, Math.ceil((options.timeout ?? DEFAULT_TIMEOUT_MS) / 4))
+    const check = (): Promise<void> => outside(ports, () => this.#check(timeout))
     this.#line ??= new Line(check(), `the first look at the map ${mapWords(this.#map)}`, ports)
     return this.#line.call(options, send)
   }
@@ -83,16 +83,19 @@ export class Gate {
     return this.call(options, async () => {})
   }
 
-  async #check(patience: Millis): Promise<void> {
+  async #check(timeout: Millis): Promise<void> {
     const note = (error: unknown): boolean => {
       if (this.#line !== undefined) this.#line.obstacle = error
       return isTransient(error)
     }
     const policy = { ...LONG_PAUSES, isTransient: note }
+    const { closed } = this.#ports
+    if (closed.aborted) return
     // After a lasting error, the driver or its login lacks the means. Or the calls will fail in the same way.
-    const hidden = await retry(this.#ports, policy, this.#ports.closed, () => this.#hidden(patience)).catch(() => [])
-    if (hidden.length === 0) return
+    const hidden = await retry(this.#ports, policy, closed, () => this.#hidden(timeout)).catch(() => [])
+    if (hidden.length === 0 && !closed.aborted) return
     this.#line = undefined
+    closed.throwIfAborted()
     throw new TroupeError('CONVERTED', hidingText(this.#map, hidden), { details: { map: this.#map.name } })
   }
 

@@ -39,10 +39,10 @@ interface MarkPorts extends Pick<BackupPorts, 'clock' | 'scheduler' | 'driver' |
   readonly changed: (isOriginal: boolean) => void
 }
 
-export type KeeperPorts = BackupPorts & { readonly marks: Marks }
+export type KeeperPorts = BackupPorts & { readonly marks: DirectoryMarks }
 type MapPorts = { readonly driver: Pick<Facets, 'maps'> }
 
-export class Marks {
+export class DirectoryMarks {
   /** `original`: this node may write to the target. */
   state: 'unknown' | 'original' | 'copy' = 'unknown'
   hasWritten = false

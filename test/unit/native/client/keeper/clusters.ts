@@ -6,7 +6,7 @@ import { pause } from '../../../../../src/call/pause.ts'
 import { makeLastBackup } from '../../../../../src/native/client/keeper/ending.ts'
 import { FirstStart } from '../../../../../src/native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../../../../../src/native/client/keeper/keeper.ts'
-import { type KeeperPorts, Marks } from '../../../../../src/native/client/keeper/marks.ts'
+import { DirectoryMarks, type KeeperPorts } from '../../../../../src/native/client/keeper/marks.ts'
 import { Ownership } from '../../../../../src/native/client/keeper/ownership.ts'
 import type { Archive, BackupPorts } from '../../../../../src/native/client/keeper/ports.ts'
 import { Computer } from '../../../../../src/testing/simulation/world/computer.ts'
@@ -83,7 +83,7 @@ export class Cluster {
     const ports: KeeperPorts = {
       ...parts,
       node,
-      marks: new Marks({ ...parts, random: this.#world.random, changed }),
+      marks: new DirectoryMarks({ ...parts, random: this.#world.random, changed }),
       signal: this.#halt.signal,
       log: { add: () => {} },
       publish: ({ isRestoring }) => {
