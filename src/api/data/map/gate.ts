@@ -130,6 +130,7 @@ export class Gate {
     const isEventual = map.kind === 'eventual'
     const nearest = async (error: unknown): Promise<readonly MapIdentity[]> => {
       if (isTroupeError(error, 'UNSUPPORTED')) return probeMaps(driver, opener, name, CALL)
+      if (this.#line !== undefined) this.#line.obstacle = error
       const options = { ...(isEventual ? { timeout } : CALL), enough: 1, read: 'local' } as const
       const listed = listMaps(driver, options, map.kind === 'paxos' ? [name] : [], lists)
       // A node answers for an eventually consistent map even if it reaches no replica of some shard.
