@@ -176,7 +176,7 @@ describe.skipIf(Postgres.programs() === undefined)('topics in PostgreSQL (these 
         UPDATE aging.topic_groups SET expires_at = expires_at - ${ms},
           roster = regexp_replace(roster, '(?<="usedAt":)[0-9.]+', '1');
         UPDATE aging.partitions SET due_at = due_at - ${ms}`)
-    await expectRetention({ troupe: () => troupe as Troupe, age: older, until })
+    await expect(expectRetention({ troupe: () => troupe as Troupe, age: older, until })).resolves.toBeUndefined()
   })
 
   test('the retention deletes records by their bytes and age, and follows a new definition', async () => {

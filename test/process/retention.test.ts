@@ -34,7 +34,7 @@ test('on a node, only a retention deletes uncommitted records, groups and dead l
     await troupe.close()
     troupe = await openAfter(ms)
   }
-  await expectRetention({ troupe: () => troupe, age, until })
+  await expect(expectRetention({ troupe: () => troupe, age, until })).resolves.toBeUndefined()
 })
 
 test('a node that starts long after version 0.5.0 has stopped deletes nothing by the defaults of that version', async () => {

@@ -7,6 +7,7 @@ import type { SpanExchange } from '../../contract/facet/nodes.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { Backup } from './backup/backup.ts'
 import { Restoration } from './backup/restore.ts'
+import { writeFenced } from './commit/guarded.ts'
 import { NativeLeases } from './lease/lease.ts'
 import { revokeAll } from './lease/revoke.ts'
 import { NativeEventualMaps } from './map/eventual.ts'
@@ -62,7 +63,7 @@ export interface NativeDriver extends CompleteDriver {
  * call settles; values handed out are views of the frames that brought them.
  */
 export function nativeDriver(options: NativeDriverOptions, router: Router = new Router(options)): NativeDriver {
-  const maps = new NativeMaps(router)
+  const maps = new NativeMaps(router, (...write) => writeFenced(router, ...write))
   if (router.invariants !== undefined) new ReadBackCheck(router, router.invariants)
   const topics = lazy(() => new NativeTopics(router))
   let madeQueues: NativeQueues | undefined

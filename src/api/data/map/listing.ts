@@ -58,7 +58,7 @@ export async function listMaps(
   const list = maps.list?.bind(maps, { ...options, ...defined({ enough }) })
   if (list === undefined)
     throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot list maps: use Troupe's own engine`)
-  const key = `${options.read} ${options.timeout}`
+  const key = JSON.stringify([options.read, options.timeout])
   const [strong, eventual, paxos] = await Promise.all([
     shared?.refresh(key, list).finally(() => shared.forget(key)) ?? list(),
     ifSupported(async () => driver.eventualMaps.list(options)),

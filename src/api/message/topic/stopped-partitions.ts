@@ -1,13 +1,12 @@
 /** The partitions in which a member of a group has stopped before a record that it cannot read. See decision 134. */
 
-import type { Millis } from '../../../base/time.ts'
-import { pauseUnlessAborted } from '../../../call/pause.ts'
+import { type RetryPolicy, retry } from '../../../call/retry.ts'
 import type { ReadRecord, RecordBatch } from '../../../contract/contract.ts'
 import type { MessageParts } from '../parts.ts'
 import type { Committable } from './batch-commit.ts'
 
 /** How often the member tries the record again, and reports it. `doctor` reads the events of the last minute. */
-const RETRY_DELAY_MS: Millis = 30_000
+const POLICY: RetryPolicy = { firstMs: 30_000, longestMs: 30_000, isTransient: () => true }
 
 /** A record that cannot be read. */
 export interface Refusal {
@@ -57,10 +56,14 @@ export class StoppedPartitions {
   async #wait({ record: { topic, partition, offset }, error, isReadable }: Refusal, lost: AbortSignal): Promise<void> {
     const { log } = this.#parts
     const message = `group '${this.#group}' cannot read offset ${offset} of partition ${partition} of '${topic}', so that partition waits: ${log?.describe(error)}. Deploy a schema that accepts the record. To skip it, pass \`onInvalid\`, or end the members and run \`troupe topic reset ${topic} ${this.#group} --to ${partition}:${offset + 1n}\``
-    while (!lost.aborted) {
+    let isFirst = true
+    const attempt = async (): Promise<void> => {
+      if (!isFirst && (await isReadable())) return
+      isFirst = false
       log?.add({ level: 'error', module: `topic:${topic}`, code: 'GROUP_STOPPED', message })
-      await pauseUnlessAborted(this.#parts, RETRY_DELAY_MS, lost)
-      if (!lost.aborted && (await isReadable()) && !lost.aborted) return this.#readAgain()
+      throw error
     }
+    await retry(this.#parts, POLICY, lost, attempt).catch(() => undefined)
+    if (!lost.aborted) this.#readAgain()
   }
 }

@@ -20,6 +20,7 @@ import type {
   CountOptions,
   Demand,
   Expiry,
+  Fence,
   FillOptions,
   KeyRange,
   KeyReadOptions,
@@ -27,6 +28,7 @@ import type {
   MapMark,
   MapSize,
   Maps,
+  Place,
   Revision,
   ScannedEntry,
   ScanOptions,
@@ -41,7 +43,6 @@ import { COMMAND } from '../../format/command/command.ts'
 import { encodeOperands, encodePut, encodeTake, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
 import { LEVEL_0_4, LEVEL_0_5 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
-import { writeFenced } from '../commit/guarded.ts'
 import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
@@ -72,13 +73,26 @@ import {
 import { PagedScan, scan } from './scan.ts'
 import { trim, use } from './trim.ts'
 
+/** Sends the parts of a write, which succeeds only while the lock of the fence is held. */
+export type FencedWriter = <Answer>(
+  write: {
+    readonly verb: Verb<Answer>
+    readonly asked: Place & { readonly value: Uint8Array }
+    readonly parts: readonly Part[]
+  },
+  fence: Fence,
+  options: CallOptions,
+) => Promise<Answer>
+
 export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   readonly #router: Router
   readonly #ranged: RangedMaps
+  readonly #writeFenced: FencedWriter
 
-  constructor(router: Router) {
+  constructor(router: Router, writeFenced: FencedWriter) {
     this.#router = router
     this.#ranged = new RangedMaps(router)
+    this.#writeFenced = writeFenced
   }
 
   /** Submits an operation with a key. */
@@ -248,7 +262,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     const { fence } = options
     if (fence === undefined) return this.#submit(new Operation(verb, asked), options)
     const part: Part = { kind: verb.kind, encode: (writer) => encodePut(writer, asked) }
-    return writeFenced(this.#router, { verb, asked, parts: [part] }, fence, options)
+    return this.#writeFenced({ verb, asked, parts: [part] }, fence, options)
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
@@ -268,7 +282,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     const { map, key } = change
     const verb = verbs[change.type]
     const asked = { map, key, value: change.type === 'set' ? change.value : NO_BYTES }
-    const done = writeFenced(this.#router, { verb, asked, parts: [changePart(change)] }, fence, options)
+    const done = this.#writeFenced({ verb, asked, parts: [changePart(change)] }, fence, options)
     return done.then(({ status, revision, receipt }) => ({
       existed: status === 'ok',
       revision: BigInt(revision),

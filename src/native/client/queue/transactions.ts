@@ -35,6 +35,7 @@ import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import type { Decide } from '../commit/commits.ts'
+import { writeFenced } from '../commit/guarded.ts'
 import { delegatedWrite, isKeyEffect, stored, WRITE } from '../commit/keys.ts'
 import { isOfOneTenant, RangedCommits } from '../commit/ranged.ts'
 import { checkRangeLevel, withRangeParts } from '../commit/ranges.ts'
@@ -70,7 +71,7 @@ export class NativeTransactions implements Transactions {
   #count = 0
 
   constructor(router: Router, effects: EffectParts) {
-    this.#maps = new NativeMaps(router)
+    this.#maps = new NativeMaps(router, (...write) => writeFenced(router, ...write))
     this.#ranged = new RangedCommits(router)
     this.#snapshots = new Snapshots(router, effects.commits.ranks)
     this.#router = router

@@ -54,7 +54,7 @@ const FRESH_MS: Millis = TOPIC_IDLE_MICROS / 2000
 /** How often `remind` sends the rules at most. */
 const REMINDER_MS: Millis = 10_000
 /** How long to wait for an answer. One that takes longer may be lost. */
-export const ATTEMPT_MS: Millis = 3000
+const ATTEMPT_MS: Millis = 3000
 /** How often a call that waits for a shard looks whether that is down. */
 const LOOK_MS: Millis = 250
 export const ATTEMPT: CallOptions = { timeout: ATTEMPT_MS }

@@ -30,7 +30,7 @@ export const LEVEL_0_5: Level = 6
 export const LEVEL_0_6: Level = 7
 
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
-export const LEVEL: Level = LEVEL_0_6
+export const LEVEL: Level = 7
 
 /** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
 export function expectLevel(what: string, found: Level, known: Level): void {

@@ -41,7 +41,8 @@ async function changed(way: Way, stored: object, change: Change, options: object
     ),
   )
   const value = (await whole.get('k'))?.value
-  if (failure !== undefined) expect(value).toEqual(stored)
+  // A refused update changes nothing.
+  expect(failure === undefined ? stored : value).toEqual(stored)
   return failure?.code ?? value
 }
 
@@ -52,8 +53,8 @@ describe.each([
 ])('%s', (_, way, options) => {
   test.each<[string, object, Change, object]>([
     ['at any depth', { x: 1, main: A }, (v) => ({ ...v, main: { n: 5 } }), { x: 1, main: { ...A, n: 5 } }],
-    ['beside a deleted field', { x: 1, note: 'n' }, ({ note: _, ...rest }) => rest, { x: 1 }],
-    ['unless their object is deleted', { main: A }, ({ main: _, ...rest }) => rest, {}],
+    ['beside a deleted field', { x: 1, note: 'n' }, ({ note: _note, ...rest }) => rest, { x: 1 }],
+    ['unless their object is deleted', { main: A }, ({ main: _main, ...rest }) => rest, {}],
     ['in swapped objects', { main: A, spare: B }, (v) => ({ main: v.spare, spare: v.main }), { main: B, spare: A }],
     ['in a filtered list', { items: [A, B] }, (v) => ({ items: v.items.slice(1) }), { items: [B] }],
     ['in a longer list', { items: [A] }, (v) => ({ items: [{ n: 9 }, ...v.items] }), { items: [{ n: 9 }, A] }],

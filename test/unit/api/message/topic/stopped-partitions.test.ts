@@ -32,7 +32,7 @@ async function begin(engine: string) {
   const done = async <Value>(call: Promise<Value>): Promise<Value> =>
     (await Promise.all([call, settle().then(() => pass(500))]))[0]
   const topic = troupe.topic(defineTopic<number>('orders', { partitions: 2 }))
-  const { partition = 0 } = (await done(topic.publishAll([1, 2, -3, 4], { key: 'ann' })))[0] ?? {}
+  const partition = (await done(topic.publishAll([1, 2, -3, 4], { key: 'ann' })))[0]?.partition ?? 0
   const read = async (accepts: (value: number) => boolean, options: TopicSubscribeOptions = {}) => {
     const end = new AbortController()
     const values: number[] = []
@@ -44,10 +44,16 @@ async function begin(engine: string) {
         if (options.autoCommit !== true) await batch.commit()
       }
     }
-    const ended = loop().catch((error: unknown) => expect(error).toBe(end.signal.reason))
+    const ended = loop().catch((error: unknown) => {
+      if (error !== end.signal.reason) throw error
+    })
     await settle()
     await pass(1000)
-    return { values, leave: () => done(Promise.all([end.abort(), ended])) }
+    const leave = (): Promise<void> => {
+      end.abort()
+      return done(ended)
+    }
+    return { values, leave }
   }
   const committed = async () => (await done(topic.groups()))[0]?.partitions[partition]?.committed
   return { troupe, topic, partition, events, pass, done, read, committed }

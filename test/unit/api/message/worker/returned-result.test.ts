@@ -12,7 +12,7 @@ test.each<[string, Handler<unknown>, unknown]>([
   ['its return value', async () => false, false],
   ['undefined if it returns nothing', () => {}, undefined],
   ['the value of `context.result` first', (_, { result }) => [result(1), 2], 1],
-  ['a result that precedes its commit', (_, { result, commit }) => Promise.all([result(1), commit()]), 1],
+  ['a result that precedes its commit', (_, { result, commit }) => [result(1), commit()][1], 1],
 ])('a request, a flow and the caller of a flow get from the handler %s', async (_, handler, expected) => {
   const { troupe } = openWorld()
   troupe.queue(checks).work(handler)
