@@ -106,7 +106,9 @@ async function take({ commands, output }: Step, terminal: Terminal): Promise<rea
 function recovery(): Promise<void> {
   const addresses = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`)
   return until(async () => {
-    const answers = await Promise.all(addresses.map((address) => troupe(['status', '--json', '--connect', address])))
+    const answers = await Promise.all(
+      addresses.map((address) => troupe(['status', '--json', '--connect', address], { HOME: folder })),
+    )
     return answers.every(({ code, stdout }) => {
       if (code !== 0) return false
       const { members, accepts }: ClusterStatus = JSON.parse(stdout)
