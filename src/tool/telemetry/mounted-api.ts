@@ -52,8 +52,9 @@ export class MountedApi {
   }
 
   readonly failed = (what: string, error: unknown): void => {
-    const text = this.#program.parts.log?.describe(error, (thrown) => Object(thrown).stack ?? String(thrown))
-    this.#warn(`${what}: ${text}`, isTroupeError(error) ? error.code : 'INTERNAL')
+    const { log } = this.#program.parts
+    if (isTroupeError(error)) this.#warn(`${what}: ${log?.explain(error)}`, error.code)
+    else this.#warn(`${what}: ${log?.describe(error, (thrown) => Object(thrown).stack ?? String(thrown))}`, 'INTERNAL')
   }
 
   readonly #health = (): HealthAnswer =>

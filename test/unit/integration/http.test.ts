@@ -199,12 +199,13 @@ describe('the mounted handler', { tags: 'long' }, () => {
     [() => ({ name: 'ann' }), 'grants must be an array'],
     [() => ({ grants: ['admin'] }), 'name must be a text'],
     [() => ({ name: 'ann', grants: ['root'] }), 'a grant must be'],
-    [() => Promise.reject(new Error('the database is away')), 'the database is away'],
+    [() => Promise.reject(new Error('the database is away')), 'Error at '],
   ])('a faulty authorize (%s) refuses the request, and only the log has the cause', async (faulty, cause) => {
     await mount({ authorize: faulty as never })
     const answer = await put('1')
     expect([answer.status, await stored(), warnings]).toEqual([500, undefined, [expect.stringContaining(cause)]])
     expect(await answer.text()).not.toContain(cause)
+    expect(warnings.join()).not.toContain('the database is away')
   })
 
   test.each([401, 403])('an error of authorize with the status %d is a plain refusal', async (status) => {
