@@ -69,6 +69,9 @@ test('`troupe doctor` names each of the problems that the test causes, with a re
   const busy = new OsProcess(process.execPath, [program, connect])
   const client = await cluster.client()
   const other = await cluster.client()
+  // On a busy machine this takes long, and the other problems would be over by then.
+  await until(async () => (await client.cluster.events({ module: 'actor' })).events.length > 0)
+  await busy.end()
 
   const full = client.queue(defineQueue('full', { limit: 1 }))
   await full.send('a', { key: 'k' })
@@ -90,12 +93,10 @@ test('`troupe doctor` names each of the problems that the test causes, with a re
     await new Promise((resolve) => setTimeout(resolve, 600))
   }
 
-  await until(async () => (await client.cluster.events({ module: 'actor' })).events.length > 0)
-  await busy.end()
   const stop = new AbortController()
   const users = client.map(defineMap<number>('users'))
   const writes = (async () => {
-    while (!stop.signal.aborted) await Promise.all(Array.from({ length: 10 }, (_, at) => users.set('hot', at)))
+    while (!stop.signal.aborted) await Promise.all(Array.from({ length: 50 }, (_, at) => users.set('hot', at)))
   })()
   const causes = [
     /^SLOW_DISK: the disk of n2 took/,
