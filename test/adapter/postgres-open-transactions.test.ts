@@ -224,7 +224,7 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
     await jobs.send('held', { deduplicate: 'a' })
     const one = await begin()
     await one.send('again', { deduplicate: 'a' })
-    const purged = jobs.purge(undefined, LONG_TIMEOUT)
+    const purged = jobs.purge('waiting', LONG_TIMEOUT)
     await whenOneWaits()
     const handled = work()
     await expect.poll(() => handled).toEqual(['free'])

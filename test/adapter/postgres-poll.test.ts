@@ -91,7 +91,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
 
   test('messages expire in a queue without a worker', async () => {
     await using troupe = await open({ driver })
-    await troupe.queue(defineQueue<number>('jobs')).send(1, { ttl: 1 })
+    await troupe.queue(defineQueue<number>('jobs', { deadLetter: { retention: '1d' } })).send(1, { ttl: 1 })
     await expect.poll(() => sql('SELECT death FROM @.messages')).toBe('expired')
     await sql('UPDATE @.messages SET died_at = 0')
     await expect.poll(() => sql('SELECT count(*) FROM @.messages')).toBe('0')

@@ -144,7 +144,9 @@ describe.skipIf(Postgres.programs() === undefined)('handlers and `within` (skipp
     await until(() => refusal !== undefined)
     await worker.drain(LONG_TIMEOUT)
     expect([refusal, failures, retry.mock.calls]).toEqual(['FENCED', [], []])
-    expect(warnings.mock.calls.map(([warning]) => String(warning)).join()).toContain('connection lost')
+    expect(warnings.mock.calls.map(([warning]) => String(warning)).join()).toContain(
+      'the error of its handler is ignored',
+    )
     expect(await queue.stats()).toMatchObject(EMPTY)
   })
 
