@@ -129,7 +129,9 @@ describe('open', () => {
     await start({ ...member, node: 'n2', listen: two, secret: secret.toUpperCase() })
     await expect.poll(() => warnings).toContainEqual(expect.stringContaining('different secrets'))
     await start({ ...member, node: 'n3', listen: three, join: [one, two, three, four] })
-    await expect.poll(() => warnings).toContainEqual(expect.stringContaining('n3 expects 4 members'))
+    // The first of the two to refuse closes the connection, so the other may not get to warn.
+    const mismatch = /n3 expects 4 members, this node 3|n1 expects 3 members, this node 4/
+    await expect.poll(() => warnings).toContainEqual(expect.stringMatching(mismatch))
   })
 })
 
