@@ -1,4 +1,4 @@
-/** What a program does with its messages before a `SIGTERM` ends it. */
+/** A program gives its messages back before a `SIGTERM` ends it. */
 
 import { expect, onTestFinished, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'

@@ -38,7 +38,7 @@ interface Round {
   readonly arrived: number
 }
 
-/** What a one-time task has left. JSON omits a `result` that is undefined, so one that cannot be stored needs a mark. */
+/** The outcome of a one-time task. JSON omits a `result` that is undefined, so one that cannot be stored needs a mark. */
 interface Kept {
   readonly result?: unknown
   readonly isLost?: true

@@ -59,7 +59,7 @@ export class HandlerRun implements HandlerContext {
   isSampled = false
   /** The error of the last commit if a queue was full. */
   full: unknown
-  /** What the handler has returned; `RUNNING` until then. */
+  /** The handler's return value, or `RUNNING` until it returns. */
   returned: unknown = RUNNING
   /** The reason why the attempt has failed, if it has. */
   failure: unknown
