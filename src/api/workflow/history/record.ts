@@ -5,8 +5,13 @@ import type { RunEvent, RunState } from '../definition/handle.ts'
 
 export type CallKind = NonNullable<RunEvent['kind']>
 
-/** The version of the rules for new runs. The rules decide which wait gets a signal. Version 0.5.0 has introduced these. */
-export const RULES_VERSION = 5
+/**
+ * The rules that version 0.6.0 has introduced. A change that would alter the replay or the idempotency keys of a stored
+ * run applies only if `history.rules >= RULES_0_6`. A program of 0.5.0 pauses such a run, and executes none of it.
+ */
+export const RULES_0_6 = 6
+/** The version of the rules for new runs. */
+export const RULES_VERSION: number = RULES_0_6
 
 /** `call` is the key of a call: see {@link callKey}. In a ticket, it may also be `RUN_TICKET`. */
 type OfCall = { call: string }

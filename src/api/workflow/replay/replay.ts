@@ -131,7 +131,7 @@ export class Replay implements Calls {
     this.open = this.calls.open
     const { history, warn = () => {} } = ports
     const rulePorts = { calls: this.calls, history, warn, owe: (record: NewRecord) => this.#owe(record) }
-    this.rules = history.rules < RULES_VERSION ? ports.frozenRules(history.rules, rulePorts) : new Losers(rulePorts)
+    this.rules = history.rules < 5 ? ports.frozenRules(history.rules, rulePorts) : new Losers(rulePorts)
     if (history.rules > RULES_VERSION)
       this.divergence = new TroupeError('VERSION_SKEW', `a newer Troupe has begun ${this.name}: upgrade this program`)
   }
