@@ -1,4 +1,3 @@
-# This chart is in deploy/chart. Its former path, examples/deploy/chart, has an exact copy.
 apiVersion: v2
 name: troupe
 description: Runs a cluster of Troupe, as the replicas of your application or as separate nodes.

@@ -3,7 +3,7 @@ import { parse } from 'yaml'
 import { formatAddress } from '../../../src/api/runtime/address.ts'
 import { parseOptions } from '../../../src/api/runtime/options.ts'
 import { foundersOf } from '../../../src/platform/engine/founders.ts'
-import { filesBelow, textOf } from '../../guide/blocks.ts'
+import { textOf } from '../../guide/blocks.ts'
 import { CHART, has, helm, render, variablesOf } from './helm.ts'
 
 test('the chart has the version of the package, and the user of the image', () => {
@@ -12,12 +12,8 @@ test('the chart has the version of the package, and the user of the image', () =
   expect(textOf('Dockerfile')).toContain(`USER ${runAsUser}:${fsGroup}\n`)
 })
 
-test('the former path has an exact copy of the chart, and the package ships both', () => {
-  // npm leaves symbolic links out of a package, and Git for Windows turns them into text files.
-  const filesOf = (folder: string) =>
-    Object.fromEntries(filesBelow(folder).map((file) => [file.slice(folder.length), textOf(file)]))
-  expect(filesOf('examples/deploy/chart'), 'copy deploy/chart to examples/deploy').toEqual(filesOf('deploy/chart'))
-  expect(JSON.parse(textOf('package.json')).files).toEqual(expect.arrayContaining(['deploy', 'examples']))
+test('the package ships the chart', () => {
+  expect(JSON.parse(textOf('package.json')).files).toContain('deploy')
 })
 
 describe.skipIf(!has('helm'))('the values of the chart', () => {
