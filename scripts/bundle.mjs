@@ -156,8 +156,6 @@ write('bundle/licenses.md', licences.join('\n'))
 chmodSync(join(root, 'bundle/cli/main.js'), 0o755)
 // Deployments and bundler settings also name them in `dist`.
 for (const name of Object.keys(PROGRAMS)) write(`dist/${name}.js`, `import '../../bundle/${name}.js'\n`)
-// Programs that were written for the first version load the entries of a checkout by these paths.
-for (const name of libraries) write(`dist/${name}.js`, `export * from './entry/${name}.js'\n`)
 
 /**
  * @param {Record<string, string>} entries the source of each output
