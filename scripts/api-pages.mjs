@@ -217,27 +217,12 @@ export async function writePages(entries, out) {
   const app = await Application.bootstrapWithPlugins(/** @type {object} */ ({ ...OPTIONS, entryPoints: entries, out }))
   // The main entry also passes on the types that only drivers need.
   const index = readFileSync(entries[0] ?? '', 'utf8').replace(/\{[^}]*\} from '\.\/driver\.ts'/, '')
-  app.converter.on('resolveBegin', ({ project }) => showExact(project), 1001)
   app.converter.on('resolveBegin', ({ project }) => divide(project, index), 1000)
   app.converter.on('resolveEnd', ({ project }) => hideDeprecated(project), 1000)
   app.converter.on('resolveEnd', ({ project }) => hideWrongCalls(project), 1000)
   const project = await app.convert()
   if (project === undefined) throw new Error('TypeDoc could not read the declarations: see its errors above')
   await app.generateOutputs(project)
-}
-
-/**
- * Shows each type `ExactName` in the place of its loose twin `Name`, which has no documentation of its own.
- * @param {import('typedoc').ProjectReflection} project
- */
-function showExact(project) {
-  for (const entry of project.children ?? []) {
-    for (const exact of entry.children?.filter(({ name }) => /^Exact[A-Z]/.test(name)) ?? []) {
-      exact.name = exact.name.replace('Exact', '')
-      const loose = entry.children?.find((each) => each !== exact && each.name === exact.name)
-      if (loose !== undefined) project.removeReflection(loose)
-    }
-  }
 }
 
 /**

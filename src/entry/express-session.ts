@@ -4,8 +4,7 @@ import { checkVersion } from '../platform/system/library-versions.ts'
 
 export type { SessionCallback, SessionCalls } from '../integration/express-session/session-store.ts'
 export { sessionStore } from '../integration/express-session/session-store.ts'
-export type { SessionStoreOptions as ExactSessionStoreOptions } from '../integration/store/sessions.ts'
-export type { StoreOptions as ExactStoreOptions, TroupeWithMaps } from '../integration/store/store-map.ts'
-export type { SessionStoreOptions, StoreOptions } from './loose/stores.ts'
+export type { SessionStoreOptions } from '../integration/store/sessions.ts'
+export type { StoreOptions, TroupeWithMaps } from '../integration/store/store-map.ts'
 
 checkVersion('express-session')

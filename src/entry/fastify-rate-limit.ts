@@ -3,7 +3,6 @@
 import { checkVersion } from '../platform/system/library-versions.ts'
 
 export { rateLimitStore } from '../integration/fastify-rate-limit/rate-limit-store.ts'
-export type { StoreOptions as ExactStoreOptions, TroupeWithMaps } from '../integration/store/store-map.ts'
-export type { StoreOptions } from './loose/stores.ts'
+export type { StoreOptions, TroupeWithMaps } from '../integration/store/store-map.ts'
 
 checkVersion('@fastify/rate-limit')

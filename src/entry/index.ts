@@ -4,13 +4,7 @@ export type { ActorInfo, ActorState, ProgramActors } from '../api/actor/inspect/
 export type { MachineCalls, MachineDefinition, MachineOptions, MachineSelf } from '../api/actor/machine/definition.ts'
 export { defineMachine } from '../api/actor/machine/definition.ts'
 export type { EventSource, MachineEvent } from '../api/actor/machine/machine.ts'
-export type {
-  ActorCallOptions as ExactActorCallOptions,
-  ActorRef,
-  Calls,
-  Casts,
-  Handlers,
-} from '../api/actor/process/actor-ref.ts'
+export type { ActorCallOptions, ActorRef, Calls, Casts, Handlers } from '../api/actor/process/actor-ref.ts'
 export type { HandlersOf, ProcessBody, Spawnable } from '../api/actor/process/definition.ts'
 export type { ExitReason } from '../api/actor/process/exit-reason.ts'
 export type { LostMessages } from '../api/actor/process/lost-messages.ts'
@@ -26,17 +20,13 @@ export type { ProgramInfo } from '../api/actor/remote/peers.ts'
 export type { ActorDefinition, ActorOptions } from '../api/actor/server/definition.ts'
 export { defineActor } from '../api/actor/server/definition.ts'
 export type { ActorSelf, Caller, Step } from '../api/actor/server/self.ts'
-export type { Child as ExactChild, ChildOptions as ExactChildOptions, Restart } from '../api/actor/supervisor/child.ts'
-export type {
-  SupervisorCalls,
-  SupervisorDefinition,
-  SupervisorOptions as ExactSupervisorOptions,
-} from '../api/actor/supervisor/definition.ts'
+export type { Child, ChildOptions, Restart } from '../api/actor/supervisor/child.ts'
+export type { SupervisorCalls, SupervisorDefinition, SupervisorOptions } from '../api/actor/supervisor/definition.ts'
 export { defineSupervisor } from '../api/actor/supervisor/definition.ts'
 export type {
   DynamicSupervisorCalls,
   DynamicSupervisorDefinition,
-  DynamicSupervisorOptions as ExactDynamicSupervisorOptions,
+  DynamicSupervisorOptions,
 } from '../api/actor/supervisor/dynamic.ts'
 export { defineDynamicSupervisor } from '../api/actor/supervisor/dynamic.ts'
 export { definePartitions, partitionOf } from '../api/actor/supervisor/partition.ts'
@@ -64,39 +54,32 @@ export type {
 } from '../api/data/crdt/crdt.ts'
 export type { YjsDraft, YjsModule } from '../api/data/crdt/yjs.ts'
 export type { Barrier, Latch } from '../api/data/lock/barrier.ts'
-export type { CampaignOptions as ExactCampaignOptions, ObserveOptions, Office } from '../api/data/lock/election.ts'
-export type {
-  Lease,
-  Lock,
-  LockOptions as ExactLockOptions,
-  LockPlace,
-  LockState,
-  ReadWriteLockOptions as ExactReadWriteLockOptions,
-} from '../api/data/lock/lock.ts'
+export type { CampaignOptions, ObserveOptions, Office } from '../api/data/lock/election.ts'
+export type { Lease, Lock, LockOptions, LockPlace, LockState, ReadWriteLockOptions } from '../api/data/lock/lock.ts'
 export { readSequencer } from '../api/data/lock/lock.ts'
 export type {
   ConflictingValue,
   CrdtMap,
   CrdtMapDefinition,
-  EventualCallOptions as ExactEventualCallOptions,
+  EventualCallOptions,
   EventualCalls,
-  EventualChangeOptions as ExactEventualChangeOptions,
+  EventualChangeOptions,
   EventualDefinition,
   EventualDeletion,
-  EventualGetOptions as ExactEventualGetOptions,
+  EventualGetOptions,
   EventualMap,
   EventualMapChange,
   EventualMapDefinition,
   EventualMapEntry,
-  EventualMapOptions as ExactEventualMapOptions,
-  EventualMapScanOptions as ExactEventualMapScanOptions,
+  EventualMapOptions,
+  EventualMapScanOptions,
   EventualMapWatchOptions,
   EventualResult,
-  EventualSchemaOptions as ExactEventualSchemaOptions,
-  EventualSetOptions as ExactEventualSetOptions,
+  EventualSchemaOptions,
+  EventualSetOptions,
   EventualValue,
   EventualValues,
-  EventualWriteOptions as ExactEventualWriteOptions,
+  EventualWriteOptions,
   KeepBothMap,
   KeepBothMapDefinition,
   MapConflict,
@@ -105,46 +88,37 @@ export type {
 export type { Lifetime } from '../api/data/map/expiry.ts'
 export type {
   AnyMapOptions,
-  GetOptions as ExactGetOptions,
-  IncrementOptions as ExactIncrementOptions,
-  ManyWriteOptions as ExactManyWriteOptions,
+  GetOptions,
+  IncrementOptions,
+  ManyWriteOptions,
   MapChange,
   MapDefinition,
   MapEntry,
-  MapOptions as ExactMapOptions,
-  MapScanOptions as ExactMapScanOptions,
-  MapSchemaOptions as ExactMapSchemaOptions,
+  MapOptions,
+  MapScanOptions,
+  MapSchemaOptions,
   MapWatchOptions,
   PaxosMapDefinition,
   PaxosMapOptions,
   PaxosSchemaOptions,
-  RememberOptions as ExactRememberOptions,
+  RememberOptions,
   SchemaOption,
   SelfFitting,
-  SwapOptions as ExactSwapOptions,
+  SwapOptions,
   TroupeMap,
-  UpdateOptions as ExactUpdateOptions,
+  UpdateOptions,
   Versioned,
 } from '../api/data/map/map.ts'
 export { defineMap } from '../api/data/map/map.ts'
 export type {
-  LeaderWriteOptions as ExactLeaderWriteOptions,
+  LeaderWriteOptions,
   MapReadOptions,
-  MapWriteOptions as ExactMapWriteOptions,
+  MapWriteOptions,
   ReceiptOption,
   WithReceipt,
 } from '../api/data/map/map-options.ts'
-export type {
-  PaxosGetOptions as ExactPaxosGetOptions,
-  PaxosMap,
-  PaxosScanOptions as ExactPaxosScanOptions,
-  PaxosWriteOptions as ExactPaxosWriteOptions,
-} from '../api/data/map/paxos-map.ts'
-export type {
-  RateLimiter,
-  RateLimitOptions as ExactRateLimitOptions,
-  TakeOptions as ExactTakeOptions,
-} from '../api/data/rate-limit.ts'
+export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from '../api/data/map/paxos-map.ts'
+export type { RateLimiter, RateLimitOptions, TakeOptions } from '../api/data/rate-limit.ts'
 export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from '../api/data/schema.ts'
 export type {
   AfterRules,
@@ -155,16 +129,8 @@ export type {
   JsonOptions,
   ValuesOption,
 } from '../api/data/values.ts'
-export type {
-  EntityCollection,
-  EntityIdsOptions as ExactEntityIdsOptions,
-  InspectedEntity,
-} from '../api/entity/definition/collection.ts'
-export {
-  defineEntity,
-  type EntityOptions as ExactEntityOptions,
-  type HandlerValues,
-} from '../api/entity/definition/define.ts'
+export type { EntityCollection, EntityIdsOptions, InspectedEntity } from '../api/entity/definition/collection.ts'
+export { defineEntity, type EntityOptions, type HandlerValues } from '../api/entity/definition/define.ts'
 export type {
   EntityCall,
   EntityCalls,
@@ -175,87 +141,73 @@ export type {
   EntityView,
   TimerFailure,
   TimerMessage,
-  TimerOptions as ExactTimerOptions,
+  TimerOptions,
 } from '../api/entity/definition/entity.ts'
 export type { DeepReadonly, DefinedSelf, InputFit, TimerFit } from '../api/entity/definition/timer-types.ts'
 export type { WorkCounts } from '../api/message/activity.ts'
 export type { Around, HandledWork } from '../api/message/around.ts'
 export type { FailureRecord } from '../api/message/failure-record.ts'
-export type {
-  ChildOutcome,
-  FlowChildOptions as ExactFlowChildOptions,
-  FlowChildren,
-  FlowOptions as ExactFlowOptions,
-} from '../api/message/flow.ts'
+export type { ChildOutcome, FlowChildOptions, FlowChildren, FlowOptions } from '../api/message/flow.ts'
 export type {
   FinishedMessage,
   HistoryLimits,
-  HistoryOptions as ExactHistoryOptions,
+  HistoryOptions,
   HistoryRules,
   QueueEvent,
   QueueEventDetails,
   QueueEventOptions,
 } from '../api/message/history.ts'
-export type {
-  DeadLetterFilter,
-  DeadLetterOptions as ExactDeadLetterOptions,
-  DeadLetterProgress,
-} from '../api/message/queue/dead-letters.ts'
+export type { DeadLetterFilter, DeadLetterOptions, DeadLetterProgress } from '../api/message/queue/dead-letters.ts'
 export type { InspectedQueueMessage, MessageName } from '../api/message/queue/inspected-message.ts'
 export type {
-  AcknowledgeOptions as ExactAcknowledgeOptions,
-  PeekOptions as ExactPeekOptions,
+  AcknowledgeOptions,
+  PeekOptions,
   ReceivedMessage,
-  ReceiveOptions as ExactReceiveOptions,
-  RedriveOptions as ExactRedriveOptions,
+  ReceiveOptions,
+  RedriveOptions,
   StatsOptions,
   TroupeQueue,
 } from '../api/message/queue/troupe-queue.ts'
 export type {
   AnyQueueOptions,
-  DeduplicateOptions as ExactDeduplicateOptions,
-  PerKeyOptions as ExactPerKeyOptions,
+  DeduplicateOptions,
+  PerKeyOptions,
   QueueDefinition,
   QueueMessage,
-  QueueOptions as ExactQueueOptions,
+  QueueOptions,
   QueueRate,
-  QueueResultOptions as ExactQueueResultOptions,
-  QueueSchemaOptions as ExactQueueSchemaOptions,
+  QueueResultOptions,
+  QueueSchemaOptions,
   RateLimit,
-  SendOptions as ExactSendOptions,
+  SendOptions,
 } from '../api/message/queue.ts'
 export { defineQueue } from '../api/message/queue.ts'
-export type {
-  ExponentialDelayOptions as ExactExponentialDelayOptions,
-  JitterOptions,
-  LinearDelayOptions as ExactLinearDelayOptions,
-  RetryPolicy,
-} from '../api/message/retry.ts'
+export type { ExponentialDelayOptions, JitterOptions, LinearDelayOptions, RetryPolicy } from '../api/message/retry.ts'
 export { exponentialDelay, fixedDelay, linearDelay } from '../api/message/retry.ts'
 export type { BackfillRange } from '../api/message/schedule/manual-firings.ts'
 export type { NextFiringsOptions } from '../api/message/schedule/next-firings.ts'
 export type {
   CalendarDay,
   CalendarTime,
-  ScheduleOptions as ExactScheduleOptions,
+  ScheduleOptions,
   ScheduleState,
-  ScheduleTime as ExactScheduleTime,
+  ScheduleTime,
   Weekday,
 } from '../api/message/schedule/schedule.ts'
 export type { SlowDownOptions } from '../api/message/slow-down.ts'
 export { slowDown } from '../api/message/slow-down.ts'
 export type {
-  DeleteGroupOptions as ExactDeleteGroupOptions,
+  DeleteGroupOptions,
   PatternSubscribeOptions,
   PeekedRecords,
-  PublishOptions as ExactPublishOptions,
+  PublishOptions,
   TableView,
   TopicBatch,
   TopicDefinition,
-  TopicOptions as ExactTopicOptions,
-  TopicPeekOptions as ExactTopicPeekOptions,
+  TopicOptions,
+  TopicPeekOptions,
   TopicRecord,
-  TopicSchemaOptions as ExactTopicSchemaOptions,
+  TopicSchemaOptions,
   TopicSubscribeOptions,
   TroupeTopic,
   UnreadRecord,
@@ -267,56 +219,30 @@ export type { TransactionScanOptions } from '../api/message/transaction-scan.ts'
 export type {
   BatchContext,
   BatchHandler,
-  BatchWorkOptions as ExactBatchWorkOptions,
+  BatchWorkOptions,
   DrainResult,
   FailedMessage,
   Handler,
   HandlerContext,
   Worker,
-  WorkOptions as ExactWorkOptions,
+  WorkOptions,
 } from '../api/message/worker/handler.ts'
-export type {
-  DeadLetter,
-  DeadLetterHandler,
-  DeadLetterWorkOptions as ExactDeadLetterWorkOptions,
-} from '../api/message/worker/notice-worker.ts'
+export type { DeadLetter, DeadLetterHandler, DeadLetterWorkOptions } from '../api/message/worker/notice-worker.ts'
 export type { TroupeActors } from '../api/runtime/actors.ts'
 export type { NamedMap, TroupeCluster } from '../api/runtime/cluster.ts'
-export type {
-  Converted,
-  Convertible,
-  ConvertOptions as ExactConvertOptions,
-} from '../api/runtime/conversion/convert.ts'
+export type { Converted, Convertible, ConvertOptions } from '../api/runtime/conversion/convert.ts'
 export type { ConversionProgress } from '../api/runtime/conversion/copy.ts'
 export type { DeprecatedCalls, DeprecatedList, DeprecatedNeeds } from '../api/runtime/deprecated.ts'
 export type { WorkDueResult } from '../api/runtime/due-work.ts'
-export type { Health, RetireOptions as ExactRetireOptions } from '../api/runtime/health.ts'
-export type {
-  ActivateOptions as ExactActivateOptions,
-  Leadership,
-  RemoveNodeOptions as ExactRemoveNodeOptions,
-} from '../api/runtime/members.ts'
-export type {
-  ChangeMovesOptions as ExactChangeMovesOptions,
-  MovesOptions as ExactMovesOptions,
-} from '../api/runtime/moves.ts'
-export type {
-  Events,
-  EventsOptions as ExactEventsOptions,
-  NodeReport,
-  NodesOptions as ExactNodesOptions,
-} from '../api/runtime/nodes.ts'
+export type { Health, RetireOptions } from '../api/runtime/health.ts'
+export type { ActivateOptions, Leadership, RemoveNodeOptions } from '../api/runtime/members.ts'
+export type { ChangeMovesOptions, MovesOptions } from '../api/runtime/moves.ts'
+export type { Events, EventsOptions, NodeReport, NodesOptions } from '../api/runtime/nodes.ts'
 export type { Durability, EngineMode, LogFormat, ReadProof, Trigger } from '../api/runtime/option-table.ts'
 export type { DriverOptions, DriversOptions, LogOptions, OpenOptions, ServerOptions } from '../api/runtime/options.ts'
 export type { TroupeSchedules } from '../api/runtime/schedules.ts'
-export type { OrderedMap, PlaceOptions as ExactPlaceOptions, TenantPlacement } from '../api/runtime/shards.ts'
-export type {
-  DrainOptions as ExactDrainOptions,
-  MetricsOptions as ExactMetricsOptions,
-  MetricsText,
-  TraceOptions,
-  Troupe,
-} from '../api/runtime/troupe.ts'
+export type { OrderedMap, PlaceOptions, TenantPlacement } from '../api/runtime/shards.ts'
+export type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from '../api/runtime/troupe.ts'
 export type {
   Carried,
   Consuming,
@@ -329,14 +255,14 @@ export type {
 export { type AnyWorkflowOptions, defineWorkflow, type OptionsArgument } from '../api/workflow/definition/define.ts'
 export type {
   DeletedRuns,
-  ForkOptions as ExactForkOptions,
+  ForkOptions,
   QueryArguments,
   RunEvent,
   RunFilter,
   RunHandle,
-  RunListOptions as ExactRunListOptions,
+  RunListOptions,
   RunSelection,
-  RunSignalOptions as ExactRunSignalOptions,
+  RunSignalOptions,
   RunState,
   RunStatus,
   RunStreamEntry,
@@ -344,11 +270,11 @@ export type {
   RunSummary,
   RunWatchOptions,
   SignalArguments,
-  StartOptions as ExactStartOptions,
+  StartOptions,
   TroupeWorkflow,
   TroupeWorkflows,
   WorkflowSummary,
-  WorkflowSummaryOptions as ExactWorkflowSummaryOptions,
+  WorkflowSummaryOptions,
 } from '../api/workflow/definition/handle.ts'
 export type { RunRequest, RunRequestOptions } from '../api/workflow/definition/request.ts'
 export { defineQuery, defineUpdate } from '../api/workflow/definition/request.ts'
@@ -369,12 +295,12 @@ export type {
   SignalSchemas,
   SignalValue,
   StepContext,
-  StepOptions as ExactStepOptions,
+  StepOptions,
   UndoContext,
   WorkflowDefinition,
-  WorkflowLimit as ExactWorkflowLimit,
-  WorkflowLimits as ExactWorkflowLimits,
-  WorkflowOptions as ExactWorkflowOptions,
+  WorkflowLimit,
+  WorkflowLimits,
+  WorkflowOptions,
   WorkflowRun,
 } from '../api/workflow/definition/workflow.ts'
 export type { Duration } from '../base/duration.ts'
@@ -460,7 +386,7 @@ export type { ThreadContext, ThreadHandler } from '../platform/handler/in-thread
 export { inThread } from '../platform/handler/in-thread.ts'
 export { nextFirings } from '../platform/next-firings.ts'
 export type { Opened, OpenHooks } from '../platform/open.ts'
-export type { SignalOptions as ExactSignalOptions } from '../platform/signals.ts'
+export type { SignalOptions } from '../platform/signals.ts'
 export { handleSignals } from '../platform/signals.ts'
 export type { WorkDueOptions } from '../platform/work-due.ts'
 export type { LogEvent, LogLevel, LogReport } from '../telemetry/log/event.ts'
@@ -611,89 +537,4 @@ export type {
   Watches,
   WatchOptions,
 } from './driver.ts'
-export type { Loose } from './loose/loose.ts'
-export type {
-  AcknowledgeOptions,
-  ActivateOptions,
-  ActorCallOptions,
-  BatchWorkOptions,
-  CampaignOptions,
-  ChangeMovesOptions,
-  Child,
-  ChildOptions,
-  ConvertOptions,
-  DeadLetterOptions,
-  DeadLetterWorkOptions,
-  DeduplicateOptions,
-  DeleteGroupOptions,
-  DrainOptions,
-  DynamicSupervisorOptions,
-  EntityIdsOptions,
-  EntityOptions,
-  EventsOptions,
-  EventualCallOptions,
-  EventualChangeOptions,
-  EventualGetOptions,
-  EventualMapOptions,
-  EventualMapScanOptions,
-  EventualSchemaOptions,
-  EventualSetOptions,
-  EventualWriteOptions,
-  ExponentialDelayOptions,
-  FlowChildOptions,
-  FlowOptions,
-  ForkOptions,
-  GetOptions,
-  HistoryOptions,
-  IncrementOptions,
-  LeaderWriteOptions,
-  LinearDelayOptions,
-  LockOptions,
-  ManyWriteOptions,
-  MapOptions,
-  MapScanOptions,
-  MapSchemaOptions,
-  MapWriteOptions,
-  MetricsOptions,
-  MovesOptions,
-  NodesOptions,
-  PaxosGetOptions,
-  PaxosScanOptions,
-  PaxosWriteOptions,
-  PeekOptions,
-  PerKeyOptions,
-  PlaceOptions,
-  PublishOptions,
-  QueueOptions,
-  QueueResultOptions,
-  QueueSchemaOptions,
-  RateLimitOptions,
-  ReadWriteLockOptions,
-  ReceiveOptions,
-  RedriveOptions,
-  RememberOptions,
-  RemoveNodeOptions,
-  RetireOptions,
-  RunListOptions,
-  RunSignalOptions,
-  ScheduleOptions,
-  ScheduleTime,
-  SendOptions,
-  SignalOptions,
-  StartOptions,
-  StepOptions,
-  SupervisorOptions,
-  SwapOptions,
-  TakeOptions,
-  TimerOptions,
-  TopicOptions,
-  TopicPeekOptions,
-  TopicSchemaOptions,
-  UpdateOptions,
-  WorkflowLimit,
-  WorkflowLimits,
-  WorkflowOptions,
-  WorkflowSummaryOptions,
-  WorkOptions,
-} from './loose/options.ts'
 export { memoryDriver } from './testing/memory.ts'

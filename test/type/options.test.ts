@@ -1,31 +1,20 @@
-/** The exported types of options are loose about durations and rates, and the calls are exact. */
+/** The exported types of options check durations and rates, as the calls do. */
 
 import { describe, expectTypeOf, test } from 'vitest'
 import {
-  type CallOptions,
+  type Duration,
   defineEntity,
   defineMap,
   defineQueue,
   defineSupervisor,
   defineTopic,
   defineWorkflow,
-  type ExactSendOptions,
-  type FlowChildOptions,
-  type ForkOptions,
-  type GetOptions,
   type MapOptions,
   type QueueOptions,
-  type RateLimit,
-  type ReadOptions,
-  type RetryPolicy,
   type SendOptions,
-  type SupervisorOptions,
-  type TopicOptions,
   type Troupe,
   type TroupeQueue,
   type TroupeWith,
-  type WorkflowOptions,
-  type WorkOptions,
 } from '../../src/entry/index.ts'
 import type { SqsDriver } from '../../src/entry/sqs.ts'
 
@@ -33,38 +22,6 @@ import type { SqsDriver } from '../../src/entry/sqs.ts'
 type Code = (troupe: Troupe, queue: TroupeQueue<string>) => unknown
 
 describe('a type of options', () => {
-  test('has durations that are read as numbers, also inherited and nested ones', () => {
-    const code: Code =
-      () =>
-      (send: FlowChildOptions, fork: ForkOptions, flow: WorkflowOptions, tree: SupervisorOptions): number[] => [
-        (send.delay ?? 0) + (fork.timeout ?? 0),
-        typeof send.deduplicate === 'object' ? (send.deduplicate.window ?? 0) : 0,
-        flow.steps?.perKey?.rate?.per ?? 0,
-        tree.backOff?.(1) ?? 0,
-        ...(tree.children ?? []).map((child) => ('shutdown' in child ? child.shutdown : 0)),
-      ]
-    expectTypeOf(code).toBeFunction()
-  })
-
-  test('has rates, retention and policies that are read in their first form', () => {
-    const code: Code =
-      () =>
-      (queue: Required<QueueOptions>, topic: TopicOptions): [RateLimit, RetryPolicy, number, number] => [
-        queue.rate,
-        queue.retry,
-        queue.perKey.rate?.messages ?? 0,
-        topic.retention?.age ?? 0,
-      ]
-    expectTypeOf(code).toBeFunction()
-  })
-
-  test('fits the types that have only milliseconds', () => {
-    const code: Code =
-      () =>
-      (send: SendOptions, get: GetOptions): [CallOptions, ReadOptions] => [send, get]
-    expectTypeOf(code).toBeFunction()
-  })
-
   test('accepts texts, and fits its call', () => {
     const code: Code = async (_, queue) => {
       interface Mine extends SendOptions {
@@ -89,10 +46,9 @@ describe('a type of options', () => {
     expectTypeOf(code).toBeFunction()
   })
 
-  test('checks all its other fields', () => {
-    expectTypeOf<SendOptions['priority']>().toEqualTypeOf<number | undefined>()
-    expectTypeOf<keyof SendOptions>().toEqualTypeOf<keyof ExactSendOptions>()
-    expectTypeOf<WorkOptions<string>['onFailure']>().not.toEqualTypeOf<WorkOptions<number>['onFailure']>()
+  test('refuses a text that is no duration', () => {
+    expectTypeOf<SendOptions['delay']>().toEqualTypeOf<Duration | undefined>()
+    expectTypeOf<{ rate: { limit: 1; per: 'soon' } }>().not.toExtend<QueueOptions>()
   })
 })
 

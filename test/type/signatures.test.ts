@@ -3,10 +3,10 @@ import {
   defineMap,
   defineQueue,
   defineWorkflow,
-  type ExactMapSchemaOptions,
-  type ExactQueueOptions,
   type MapDefinition,
+  type MapSchemaOptions,
   type QueueDefinition,
+  type QueueOptions,
   type StandardSchema,
   type WorkflowDefinition,
 } from '../../src/entry/index.ts'
@@ -15,8 +15,8 @@ test('the signatures for wrong calls keep the types that programs derive from th
   expectTypeOf<ReturnType<typeof defineMap>>().toEqualTypeOf<MapDefinition<unknown>>()
   expectTypeOf<ReturnType<typeof defineQueue>>().toEqualTypeOf<QueueDefinition<unknown>>()
   expectTypeOf<ReturnType<typeof defineWorkflow>>().toEqualTypeOf<WorkflowDefinition>()
-  expectTypeOf<Parameters<typeof defineMap>[1]>().toEqualTypeOf<ExactMapSchemaOptions<StandardSchema>>()
-  expectTypeOf<[string, ExactQueueOptions] | [string]>().toExtend<Parameters<typeof defineQueue>>()
+  expectTypeOf<Parameters<typeof defineMap>[1]>().toEqualTypeOf<MapSchemaOptions<StandardSchema>>()
+  expectTypeOf<[string, QueueOptions] | [string]>().toExtend<Parameters<typeof defineQueue>>()
   expectTypeOf<Parameters<typeof defineWorkflow>['length']>().toEqualTypeOf<2 | 3>()
   expectTypeOf<[string, () => Promise<void>]>().toExtend<Parameters<typeof defineWorkflow>>()
 })
