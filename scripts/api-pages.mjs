@@ -53,7 +53,6 @@ const SUBJECTS = [
     about: 'The calls of operators, under `troupe.cluster`.',
     modules: /^(api\/runtime\/(cluster|members|moves|nodes|shards)|contract\/model\/(moves|status)|telemetry\/node)/,
   },
-  { name: 'deprecated', about: 'Released names that keep working.', modules: /^api\/runtime\/deprecated/ },
 ]
 
 /**
@@ -218,7 +217,6 @@ export async function writePages(entries, out) {
   // The main entry also passes on the types that only drivers need.
   const index = readFileSync(entries[0] ?? '', 'utf8').replace(/\{[^}]*\} from '\.\/driver\.ts'/, '')
   app.converter.on('resolveBegin', ({ project }) => divide(project, index), 1000)
-  app.converter.on('resolveEnd', ({ project }) => hideDeprecated(project), 1000)
   app.converter.on('resolveEnd', ({ project }) => hideWrongCalls(project), 1000)
   const project = await app.convert()
   if (project === undefined) throw new Error('TypeDoc could not read the declarations: see its errors above')
@@ -272,17 +270,6 @@ function hideWrongCalls(project) {
   for (const item of project.getReflectionsByKind(ReflectionKind.SomeExport | ReflectionKind.CallSignature)) {
     const text = item.isSignature() ? item.parameters?.map(({ type }) => type).join() : item.name
     if (names.test(text ?? '')) project.removeReflection(item)
-  }
-}
-
-/**
- * Shows deprecated members only where they are declared, and not in `Troupe`, which inherits them.
- * @param {import('typedoc').ProjectReflection} project
- */
-function hideDeprecated(project) {
-  for (const member of project.getReflectionsByKind(ReflectionKind.SomeMember | ReflectionKind.CallSignature)) {
-    const isInherited = (member.isDeclaration() || member.isSignature()) && member.inheritedFrom !== undefined
-    if (isInherited && member.isDeprecated()) project.removeReflection(member)
   }
 }
 

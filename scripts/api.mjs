@@ -82,20 +82,12 @@ function isAsCommitted(types) {
     localBuild: update,
     printApiReportDiff: true,
     messageCallback: (message) => {
-      if (message.messageId === 'ae-forgotten-export' && (isOfMain(message.text) || isDeprecated(message))) {
+      if (message.messageId === 'ae-forgotten-export' && isOfMain(message.text)) {
         message.logLevel = ExtractorLogLevel.None
       }
     },
   })
   return result.succeeded && !result.apiReportChanged
-}
-
-/**
- * The types behind deprecated names stay private, because no new program should name them.
- * @param {{ sourceFilePath: string | undefined }} complaint
- */
-function isDeprecated({ sourceFilePath = '' }) {
-  return basename(sourceFilePath) === 'deprecated.d.ts'
 }
 
 /**

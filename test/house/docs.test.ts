@@ -88,29 +88,3 @@ test.each([
 ])('%s at most %i words, with code and tables', (_, most, pages) => {
   expect(pages.map(textOf).join(' ').trim().split(/\s+/).length).toBeLessThanOrEqual(most)
 })
-
-const DEPRECATED = Array.from(
-  textOf('src/api/runtime/deprecated.ts').matchAll(/@deprecated .*\n\s*(\w+)/g),
-  ([, name = '']) => name,
-)
-/** Objects of the pages and examples that are no Troupe, and have a method with one of these names. */
-const OTHERS = ['cluster', 'actors', 'schedules', 'crdt', 'painting', 'run', 'started', 'queue', 'app', 'fastify']
-
-/** Finds the calls of deprecated names on any Troupe, and their mentions as `troupe.NAME`. */
-function deprecatedIn(text: string): readonly string[] {
-  const names = DEPRECATED.join('|')
-  const calls = `\\b(?!(?:${OTHERS.join('|')})\\.)\\w+\\.(?:${names}|actors|schedules)[(<]`
-  return text.match(new RegExp(`${calls}|\`troupe\\.(?:${names})\``, 'g')) ?? []
-}
-
-test('no guide or example uses a deprecated name', () => {
-  const sample = 'n3.status() troupe.actors() `troupe.splitMap` troupe.cluster.status() troupe.actors.list()'
-  expect(deprecatedIn(sample)).toEqual(['n3.status(', 'troupe.actors(', '`troupe.splitMap`'])
-  const files = ['README.md', ...filesBelow('docs/guide'), ...filesBelow('examples')]
-  expect(files.flatMap((file) => deprecatedIn(textOf(file)).map((use) => `${file}: ${use}`))).toEqual([])
-})
-
-test('the upgrade notes list each deprecated name', () => {
-  const notes = textOf('docs/reference/operate/upgrade.md')
-  expect(DEPRECATED.filter((name) => !notes.includes(`\`${name}\``))).toEqual([])
-})

@@ -66,7 +66,7 @@ describe('a process', () => {
   test.each(['thread', 'inline'])('a process ends by itself after `close` (engine: %s)', async (engine) => {
     const program = `
       const node = await open({ engine: '${engine}', listen: '127.0.0.1:0' })
-      const { members } = await node.status()
+      const { members } = await node.cluster.status()
       const client = await open({ connect: [members[0].address] })
       await client.map(defineMap('m')).set('k', 1)
       await client.close()
@@ -122,7 +122,7 @@ describe('a process', () => {
     const program = `
       const { existsSync } = await import('node:fs')
       const node = await open({ listen: '127.0.0.1:0' })
-      const { members } = await node.status()
+      const { members } = await node.cluster.status()
       console.log(members[0].address)
       await new Promise((resolve) => setTimeout(resolve, 200))
       console.log('busy')

@@ -44,7 +44,7 @@ async function holder(name: string, options: OpenOptions, environment = {}): Pro
 }
 
 async function locked(troupe: Troupe): Promise<string[]> {
-  return (await troupe.locks(CALL)).map(({ name }) => name).filter((name) => !name.endsWith('delay'))
+  return (await troupe.cluster.locks(CALL)).map(({ name }) => name).filter((name) => !name.endsWith('delay'))
 }
 
 test('the locks and keys of a killed program end at the next start, unless a lock has a delay', async () => {

@@ -228,7 +228,7 @@ describe('a program with two Troupes on one directory', () => {
       for (const troupe of [old, next]) handleSignals(troupe, { timeout: 180_000 })
       next.queue(jobs).work(async () => {
         process.kill(process.pid, 'SIGTERM')
-        while (await old.status().then(() => true, () => false));
+        while (await old.cluster.status().then(() => true, () => false));
         await next.map(defineMap('m')).set('late', 1, LONG_TIMEOUT)
         console.log('finished')
       })
@@ -245,7 +245,7 @@ describe('a program with two Troupes on one directory', () => {
       } else {
         const [first, host] = [await load(), await load()]
         await first.close()
-        await host.status(LONG_TIMEOUT)
+        await host.cluster.status(LONG_TIMEOUT)
         const queue = (await load()).queue(jobs)
         if (process.env.FIRST) await queue.send(1, LONG_TIMEOUT)
         queue.work((_, { attempt }) => {

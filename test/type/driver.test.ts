@@ -276,10 +276,8 @@ describe('the type of a Troupe', () => {
     expectTypeOf(attempts).toBeFunction()
     expectTypeOf<keyof TroupeWith<MapDriver>>().toEqualTypeOf<
       | 'map'
-      | 'maps'
       | 'spawn'
       | 'whereis'
-      | 'status'
       | 'cluster'
       | 'trace'
       | 'health'
@@ -294,24 +292,12 @@ describe('the type of a Troupe', () => {
     expectTypeOf<keyof TroupeWith<MapDriver>['cluster']>().toEqualTypeOf<'maps' | 'status'>()
   })
 
-  test('a deprecated name exists if the driver supports the call for which it stands', () => {
+  test('a group of calls exists if the driver supports one of them', () => {
     type OnPeers = TroupeWith<MapDriver & Pick<Facets, 'peers' | 'schedules'>>
     expectTypeOf<Exclude<keyof OnPeers, keyof TroupeWith<MapDriver>>>().toEqualTypeOf<
-      | 'actors'
-      | 'offer'
-      | 'programs'
-      | 'spawnOn'
-      | 'group'
-      | 'schedule'
-      | 'schedules'
-      | 'unschedule'
-      | 'pauseSchedule'
-      | 'resumeSchedule'
-      | 'nextFirings'
+      'actors' | 'schedule' | 'schedules'
     >()
     expectTypeOf<keyof OnPeers['actors']>().toEqualTypeOf<'list' | 'offer' | 'programs' | 'spawnOn' | 'group'>()
-    expectTypeOf<ReturnType<OnPeers['actors']>>().toEqualTypeOf<ReturnType<Troupe['actors']['list']>>()
-    expectTypeOf<ReturnType<OnPeers['schedules']>>().toEqualTypeOf<ReturnType<Troupe['schedules']['list']>>()
   })
 
   test('a Troupe has all calls if its driver has all facets, or if the type of the driver does not tell its facets', () => {

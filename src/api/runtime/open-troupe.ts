@@ -82,7 +82,6 @@ import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import { type ActorParts, createActorParts } from './actor-parts.ts'
 import { actorCalls } from './actors.ts'
 import { clusterCalls } from './cluster.ts'
-import { type CallGroups, callable, type DeprecatedCalls, defineAliases } from './deprecated.ts'
 import { driverLayers } from './driver-layers.ts'
 import { DueWork } from './due-work.ts'
 import { Ending } from './ending.ts'
@@ -93,8 +92,7 @@ import { scheduleCalls } from './schedules.ts'
 import type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './troupe.ts'
 
 export function createTroupe(parts: TroupeParts): Troupe {
-  // The class has the deprecated names, but does not declare them.
-  return new OpenTroupe(parts) as OpenTroupe & DeprecatedCalls
+  return new OpenTroupe(parts)
 }
 
 /** Returns the parts of an open Troupe, such as its driver, for tools that read what no handle shows. */
@@ -111,7 +109,7 @@ const METRICS_OPTIONS: ReadonlySet<string> = new Set(['accept', 'timeout'])
 const TRACE_OPTIONS: ReadonlySet<string> = new Set(['headers'])
 const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
 
-class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
+class OpenTroupe implements Troupe {
   static {
     publicCalls(OpenTroupe.prototype, {
       log: (self) => self.#parts.log,
@@ -120,7 +118,6 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       handler: ['spawn'],
       writes: { names: ['transaction', 'tenantTransaction', 'schedule'], of: (self) => self.#parts.unfinished },
     })
-    defineAliases(OpenTroupe.prototype, (troupe) => troupe.#groups)
   }
 
   static partsOf(troupe: object): CachedParts & EntityParts {
@@ -142,7 +139,6 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   readonly actors: Troupe['actors']
   readonly schedules: Troupe['schedules']
   readonly workflows: Troupe['workflows']
-  readonly #groups: CallGroups
   readonly #parts: TransactionParts & CachedParts & EntityParts
   readonly #ending: Ending
   readonly #connection: Connection
@@ -205,9 +201,8 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     this.#health = this.#healthOf(parts)
     this.#createActors = () => createActorParts(parts, this.#parts)
     this.cluster = publicCalls(clusterCalls(this.#parts, () => this.#actorsOf().survey))
-    this.actors = callable('actors', publicCalls(actorCalls(this.#parts, () => this.#actorsOf())))
-    this.schedules = callable('schedules', publicCalls(scheduleCalls(this.#parts)))
-    this.#groups = { cluster: this.cluster, actors: this.actors, schedules: this.schedules }
+    this.actors = publicCalls(actorCalls(this.#parts, () => this.#actorsOf()))
+    this.schedules = publicCalls(scheduleCalls(this.#parts))
     const source = parts.metrics && { program: () => parts.program?.name, ...parts.metrics }
     this.#metrics = new Metrics({ ...parts, source, measures: driver.measures })
     this.workflows = publicCalls(workflowCalls(this.#parts, () => this.#workflowsOf()))

@@ -2,7 +2,6 @@
 
 import type { Duration } from '../../base/duration.ts'
 import type { ExpiryOptions, FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
-import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { MapDefinition, TroupeMap } from '../data/map/map.ts'
 import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../message/queue.ts'
@@ -17,12 +16,11 @@ import type {
 } from '../message/worker/handler.ts'
 import type { TroupeActors } from './actors.ts'
 import type { TroupeCluster } from './cluster.ts'
-import type { CallGroups, DeprecatedList, DeprecatedNeeds } from './deprecated.ts'
 import type { Troupe } from './troupe.ts'
 
 /** The facets and features that methods need: of `Troupe`, of its groups of calls and handles, and of handlers. */
 export interface FacetNeeds {
-  readonly troupe: DeprecatedNeeds<Pick<FacetNeeds, keyof CallGroups>> & {
+  readonly troupe: {
     readonly map: 'maps'
     readonly entity: 'maps' | 'queues' | 'locks' | 'transactions' | 'maps.entities'
     readonly entities: 'maps' | 'queues' | 'locks' | 'transactions' | 'maps.entities'
@@ -36,6 +34,8 @@ export interface FacetNeeds {
     readonly rateLimit: 'maps' | 'atomics'
     readonly queue: 'queues'
     readonly idle: 'queueAdmin'
+    readonly actors: 'peers'
+    readonly schedules: 'schedules'
     readonly schedule: 'schedules'
     readonly topic: 'topics'
     readonly subscribe: 'topics'
@@ -196,7 +196,7 @@ export type TroupeWith<
   : Carried<
       Omit<Troupe, 'map' | 'queue' | 'topic' | 'cluster' | 'actors'> & {
         readonly cluster: Carried<TroupeCluster, FacetNeeds['cluster'], Has>
-        readonly actors: Carried<TroupeActors, FacetNeeds['actors'], Has> & DeprecatedList<ProgramActors>
+        readonly actors: Carried<TroupeActors, FacetNeeds['actors'], Has>
         map<Value, Input>(
           definition: MapDefinition<Value, Input>,
         ): Carried<

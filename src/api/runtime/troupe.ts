@@ -1,6 +1,5 @@
 import type { Duration } from '../../base/duration.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
-import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
 import type { HandlersOf, ProcessBody, Spawnable } from '../actor/process/definition.ts'
 import type { SpawnOptions } from '../actor/process/spawn.ts'
@@ -22,7 +21,7 @@ import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
 import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../message/queue.ts'
-import type { ScheduleOptions, ScheduleState, ScheduleTime } from '../message/schedule/schedule.ts'
+import type { ScheduleOptions, ScheduleTime } from '../message/schedule/schedule.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import type { TenantTransaction } from '../message/transaction.ts'
 import type { Transaction } from '../message/transaction-run.ts'
@@ -30,7 +29,6 @@ import type { TroupeWorkflow, TroupeWorkflows } from '../workflow/definition/han
 import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import type { TroupeActors } from './actors.ts'
 import type { TroupeCluster } from './cluster.ts'
-import type { DeprecatedCalls, DeprecatedList } from './deprecated.ts'
 import type { Health, RetireOptions } from './health.ts'
 import type { TroupeSchedules } from './schedules.ts'
 
@@ -72,7 +70,7 @@ export interface MetricsText {
  * Every call takes `{ signal, timeout }` in its last argument. The default `timeout` is 10,000 ms, unless the call says
  * otherwise. Errors are `TroupeError`s with a `code`.
  */
-export interface Troupe extends DeprecatedCalls {
+export interface Troupe {
   /** Returns a handle on a map. See {@link TroupeMap}. */
   map<Value, Input>(definition: MapDefinition<Value, Input>): TroupeMap<Value, Input>
   /** Returns a handle on a map whose keys are Paxos registers. See {@link PaxosMap}. */
@@ -207,7 +205,7 @@ export interface Troupe extends DeprecatedCalls {
     options: ScheduleOptions<Input>,
   ): Promise<void>
   /** The calls for schedules that are set: they list, pause and remove them. */
-  readonly schedules: TroupeSchedules & DeprecatedList<ScheduleState>
+  readonly schedules: TroupeSchedules
 
   /**
    * Acquires a lock, waiting in line if needed, and holds it until `release`. With `shared: true` the lock is shared
@@ -340,7 +338,7 @@ export interface Troupe extends DeprecatedCalls {
   whereis<Definition extends Spawnable>(name: string): ActorRef<HandlersOf<Definition>> | undefined
 
   /** The calls for actors in the whole cluster: names, groups, and starts in other programs. */
-  readonly actors: TroupeActors & DeprecatedList<ProgramActors>
+  readonly actors: TroupeActors
 
   /**
    * Says whether this program is ready and whether writes succeed, for the health checks of your own server. This call

@@ -8,7 +8,6 @@ import type { ScheduleOptions, ScheduleTime } from '../../../../api/message/sche
 import type { PatternSubscribeOptions } from '../../../../api/message/topic.ts'
 import type { Transaction } from '../../../../api/message/transaction-run.ts'
 import type { Worker } from '../../../../api/message/worker/handler.ts'
-import type { DeprecatedCalls } from '../../../../api/runtime/deprecated.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { Fence } from '../../../../contract/contract.ts'
@@ -112,9 +111,9 @@ type OtherCalls =
   | 'tenantTransaction'
 type ClusterCalls = 'status' | 'nodes' | 'maps' | 'queues' | 'queueStats' | 'topics' | 'locks'
 /** The names of the generators for `troupe.schedules`. A seed draws by name, so other names would change its program. */
-type ScheduleCalls = 'unschedule' | 'pauseSchedule' | 'resumeSchedule' | 'nextFirings'
+type ScheduleCalls = 'schedules' | 'unschedule' | 'pauseSchedule' | 'resumeSchedule' | 'nextFirings'
 
-const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls | Exclude<keyof DeprecatedCalls, ClusterCalls | ScheduleCalls>>> = {
+const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls> & Record<ClusterCalls | ScheduleCalls, () => void>> = {
   map: all(MAP_CALLS),
   rateLimit: all(RATE_CALLS),
   queue: all(QUEUE_CALLS),
