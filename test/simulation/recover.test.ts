@@ -103,7 +103,7 @@ test.each([
       await scene.settled(troupe.cluster.split(events, 'm'))
       await scene.pass(1000)
     }
-    troupe[`${type}Map`](events, 'm', { timeout: 700 }).catch(() => {})
+    troupe.cluster[type](events, 'm', { timeout: 700 }).catch(() => {})
     await scene.pass(ms)
     const node = cluster.nodes[kept] as NodeId
     for (const other of cluster.nodes) cluster.crash(other)
@@ -135,7 +135,7 @@ test.each(
     await scene.pass(3000)
     cluster.network.cut(node, far)
     cluster.network.cut(far, node)
-    await scene.settled(troupe[`${type}Map`](events, 'm', { timeout: 1500 }).catch(() => {}))
+    await scene.settled(troupe.cluster[type](events, 'm', { timeout: 1500 }).catch(() => {}))
     await scene.pass(500)
     for (const other of cluster.nodes) cluster.crash(other)
     await scene.pass(1000)
