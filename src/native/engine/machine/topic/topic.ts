@@ -352,7 +352,7 @@ export class TopicTable implements Table, TopicView {
     }
   }
 
-  #trim({ reader, end, outcome, time }: Task): void {
+  #trim({ reader, end, outcome, time, level }: Task): void {
     while (reader.at < end) {
       const [name, number, before] = [readName(reader), readPartition(reader), reader.u53()]
       const topic = this.#topics.get(name)
@@ -360,7 +360,7 @@ export class TopicTable implements Table, TopicView {
       if (topic?.partitions === undefined || partition === undefined) continue
       if (partition.awaitsGroups) partition.advance(time, before)
       this.#await(partition, partition.awaitsGroups && partition.dueAt <= time)
-      if (before < partition.log.next || !isIdle(topic, time)) continue
+      if (before < partition.log.next || !isIdle(topic, time, level)) continue
       this.#beginning = Math.max(this.#beginning, partition.log.next)
       partition.log.discard()
       topic.partitions.delete(number)
@@ -398,7 +398,7 @@ export class TopicTable implements Table, TopicView {
     for (const [name, topic] of this.#topics) {
       const partitions = [...(topic.partitions?.values() ?? [])]
       if (topic.used === 0) topic.used = time
-      if (!isIdle(topic, time)) continue
+      if (!isIdle(topic, time, level)) continue
       if (level >= LEVEL_0_6 && partitions.length > 0) {
         // Only its partition can tell a group that records are lost. So `trim` forgets it, once no group is behind.
         for (const { place } of partitions) this.overdue.add(place)
@@ -523,8 +523,10 @@ export class TopicTable implements Table, TopicView {
   }
 }
 
-function isIdle({ used, partitions }: Topic, time: LeaderMicros): boolean {
-  return time - used >= TOPIC_IDLE_MICROS && [...(partitions?.values() ?? [])].every(({ log }) => log.count === 0)
+/** The default would shorten a long retention. So that stays until the topic has been empty for as long again. */
+function isIdle({ used, partitions, settings: { keepMs } }: Topic, time: LeaderMicros, level: Level): boolean {
+  const idle = level >= LEVEL_0_6 && keepMs > OMITTED.keepMs ? 2000 * keepMs : TOPIC_IDLE_MICROS
+  return time - used >= idle && [...(partitions?.values() ?? [])].every(({ log }) => log.count === 0)
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   encodeHead,
 } from '../../../../../../src/native/format/command/command.ts'
 import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../../../../../src/native/format/command/lease.ts'
-import { LEVEL_0_2, LEVEL_0_5 } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_5, LEVEL_0_6 } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeGroupState,
   encodeCommit,
@@ -126,6 +126,22 @@ describe('a shard', () => {
     world.pass(30 * DAY)
     expect(world.size).toBeLessThan(empty + 100)
     expect(world.shard.dueAt).toBe(NO_LIMIT)
+  })
+
+  test.each([
+    [LEVEL_0_5, 30, 1],
+    [LEVEL_0_6, 7, 1],
+    [LEVEL_0_6, 30, 60],
+  ])('at level %i, an empty topic keeps a retention of %i days for %i days', (level, days, kept) => {
+    const world = new World()
+    world.level = level
+    const rules = { ...RULES, keepMs: (days * DAY) / 1000 }
+    world.run(TOPIC_COMMAND.topicConfigure, (writer) => encodeTopicConfigure(writer, 'ledger', rules))
+    const size = world.size
+    world.pass(kept * DAY - HOUR)
+    expect(world.size).toBe(size)
+    world.pass(3 * HOUR)
+    expect(world.size).toBeLessThan(size)
   })
 
   test('deleting the old records of one topic costs no work for other topics', () => {
