@@ -301,7 +301,10 @@ export interface DeleteGroupOptions extends CallOptions<Duration> {
   readonly force?: boolean
 }
 
-/** A view of a compacted topic that holds the newest value of each key, and stays up to date while it is open. */
+/**
+ * A view of a compacted topic that holds the newest value of each key, and stays up to date while it is open. While the
+ * schema refuses the newest record of a key, `get` of that key, `size` and `entries` throw `VALIDATION`.
+ */
 export interface TableView<Value> extends AsyncDisposable {
   /** Returns the newest value of a key from the memory of this process, without waiting. */
   get(key: string): Value | undefined

@@ -28,8 +28,7 @@ export async function openTable<Value, Input>(
   )) {
     if (end > first) missing.set(partition, end)
   }
-  const batches = topic.subscribe({ ...(signal === undefined ? {} : { signal }), from: 'earliest' })
-  const view = new OpenTable<Value>(batches, missing)
+  const view = new OpenTable<Value>(topic, signal, missing)
   try {
     await within(view.caughtUp, `the table of '${name.name}'`, end, source)
   } catch (error) {
@@ -43,10 +42,23 @@ class OpenTable<Value> implements TableView<Value> {
   readonly ended: Promise<void>
   readonly caughtUp: Promise<void>
   readonly #values = new Map<string, Value>()
+  /** The keys whose newest record cannot be read. Their older values would be wrong. */
+  readonly #invalid = new Map<string, { readonly offset: bigint; readonly error: unknown }>()
   readonly #batches: AsyncIterator<TopicBatch<Value>>
   readonly #missing: Map<number, bigint>
 
-  constructor(batches: AsyncIterable<TopicBatch<Value>>, missing: Map<number, bigint>) {
+  constructor(
+    topic: Pick<TroupeTopic<Value>, 'subscribe'>,
+    signal: CallOptions['signal'],
+    missing: Map<number, bigint>,
+  ) {
+    const batches = topic.subscribe({
+      ...(signal && { signal }),
+      from: 'earliest',
+      onInvalid: (error, { key, offset }) => {
+        if (offset > (this.#invalid.get(key)?.offset ?? -1n)) this.#invalid.set(key, { offset, error })
+      },
+    })
     this.#batches = batches[Symbol.asyncIterator]()
     this.#missing = missing
     this.caughtUp = this.#catchUp()
@@ -55,15 +67,15 @@ class OpenTable<Value> implements TableView<Value> {
   }
 
   get size(): number {
-    return this.#values.size
+    return this.#readable(this.#invalid.keys()).size
   }
 
   get(key: string): Value | undefined {
-    return this.#values.get(key)
+    return this.#readable([key]).get(key)
   }
 
   entries(): IterableIterator<[string, Value]> {
-    return this.#values.entries()
+    return this.#readable(this.#invalid.keys()).entries()
   }
 
   async close(): Promise<void> {
@@ -72,6 +84,11 @@ class OpenTable<Value> implements TableView<Value> {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  #readable(keys: Iterable<string>): Map<string, Value> {
+    for (const key of keys) if (this.#invalid.has(key)) throw this.#invalid.get(key)?.error
+    return this.#values
   }
 
   async #catchUp(): Promise<void> {
@@ -88,7 +105,8 @@ class OpenTable<Value> implements TableView<Value> {
   async #read(): Promise<boolean> {
     const { done, value: batch } = await this.#batches.next()
     if (done === true) return false
-    for (const { key, value } of batch.records) {
+    for (const { key, value, offset } of batch.records) {
+      if (offset > (this.#invalid.get(key)?.offset ?? offset)) this.#invalid.delete(key)
       if (value === null) this.#values.delete(key)
       else this.#values.set(key, value)
     }

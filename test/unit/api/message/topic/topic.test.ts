@@ -54,6 +54,21 @@ test('a table view has the newest value of each key, stays up to date, and drops
   expect([view.size, view.get('k0'), view.get('k1')]).toEqual([4, undefined, 7])
 })
 
+test('a table view never gives the older value of a key whose newest record its schema refuses', async () => {
+  const { troupe } = openWorld()
+  const rules = { compact: true, partitions: 1 }
+  const writer = troupe.topic(defineTopic<unknown>('prices', rules))
+  for (const value of [1, 'one']) await writer.publish(value, { key: 'tea' })
+  for (const value of ['two', 2]) await writer.publish(value, { key: 'milk' })
+  await using view = await troupe.topic(defineTopic('prices', { ...rules, schema: z.number() })).table()
+  expect(view.get('milk')).toBe(2)
+  for (const read of [() => view.get('tea'), () => view.entries(), () => view.size])
+    expect(read).toThrow(expect.objectContaining({ code: 'VALIDATION' }))
+  await writer.publish(null, { key: 'tea' })
+  await settle()
+  expect([...view.entries()]).toEqual([['milk', 2]])
+})
+
 test('a subscription to a pattern reads the matching topics, and refuses a malformed pattern', async () => {
   const { troupe } = openWorld()
   const topicOf = (name: string) => troupe.topic(defineTopic<number>(name, { partitions: 2 }))
