@@ -1,7 +1,7 @@
 /** The key of a cluster without a secret. It is in a file that only one user can read, as Erlang's cookie is. */
 
 import { randomBytes } from 'node:crypto'
-import { linkSync, readFileSync, rmSync } from 'node:fs'
+import { linkSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { messageOf, TroupeError } from '../../base/error.ts'
@@ -29,6 +29,9 @@ export function userKey(): Uint8Array {
 function readKey(path: string): Uint8Array | undefined {
   try {
     const key = readFileSync(path)
+    // Another user may have put it into a shared home folder. Kubernetes opens the files of a volume to a group.
+    if (process.platform !== 'win32' && (statSync(path).mode & 0o006) !== 0)
+      throw new Error(`all users may read or write the file ${path}: delete it`)
     if (key.length === KEY_BYTES) return key
     throw new Error(`the file ${path} must have ${KEY_BYTES} bytes, got ${key.length}: delete it`)
   } catch (error) {

@@ -1,7 +1,7 @@
 /** Connections without certificates: TLS with a secret, and the key of the user without one. */
 
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -179,6 +179,15 @@ describe('without a secret', () => {
     const options = { engine: 'inline', listen: '127.0.0.1:0', logger: QUIET } as const
     await expect(open(options)).rejects.toMatchObject({ code: 'INSECURE', message: expect.stringContaining('HOME') })
     await (await open({ ...options, secret: SECRET })).close()
+  })
+
+  test('a node refuses a key that all users can read, except on Windows, where files have no such mode', async () => {
+    const home = newHome()
+    setHome(home)
+    const start = async () => (await open({ engine: 'inline', listen: '127.0.0.1:0', logger: QUIET })).close()
+    await start()
+    chmodSync(join(home, '.troupe-http-key'), 0o644)
+    expect(await start().catch(({ code }) => code)).toBe(process.platform === 'win32' ? undefined : 'INSECURE')
   })
 })
 
