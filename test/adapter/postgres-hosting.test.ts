@@ -172,6 +172,15 @@ host all test,"app.project" 127.0.0.1/32 trust`,
       .toBeUndefined()
   })
 
+  test('no message of Troupe quotes the error of a function for the password', async () => {
+    const cause = new Error('the vault refuses the key hunter2')
+    const driver = postgres(addressOf('iam', '?sslmode=verify-full'), { tls, password: () => Promise.reject(cause) })
+    const messageOf = () => driver.connect?.({ timeout: 1000 }).catch(({ message }) => message)
+    await expect.poll(messageOf, { timeout: 60_000 }).toMatch(/function that returns the password|hunter2/)
+    expect(await messageOf()).not.toContain('hunter2')
+    await driver.close()
+  })
+
   test('a server without `fsync` is accepted if it is Neon, or with `durability`, which the receipts then show', async () => {
     ends.push(() => server.set('fsync', 'on'))
     await server.set('fsync', 'off')

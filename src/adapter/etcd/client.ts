@@ -10,7 +10,7 @@ import { Backlog } from '../shared/backlog.ts'
 import { Calls } from '../shared/calls.ts'
 import { beginningAt, firstThatAnswers } from '../shared/dial.ts'
 import { outcomeUnknown } from '../shared/errors.ts'
-import { secretOf } from '../shared/secret.ts'
+import { missedSecret, secretOf } from '../shared/secret.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { METHODS, type Method } from './api.ts'
 import { type GrpcCall, GrpcConnection, GrpcError } from './grpc.ts'
@@ -141,7 +141,7 @@ export class EtcdClient {
 
   async #authenticate(username: string): Promise<string> {
     const { password = '' } = this.#login
-    const request = [[1, username] as const, [2, await secretOf(password, this.calls)] as const]
+    const request = [[1, username] as const, [2, await secretOf(password, this.calls).catch(missedSecret)] as const]
     const answer = await this.calls.run({}, (signal) => this.send(METHODS.authenticate, request, signal))
     return answer.text(2)
   }

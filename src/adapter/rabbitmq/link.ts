@@ -13,7 +13,7 @@ import { retry } from '../../call/retry.ts'
 import { missingClient } from '../../contract/errors.ts'
 import type { Calls } from '../shared/calls.ts'
 import { beginningAt, firstThatAnswers } from '../shared/dial.ts'
-import { secretOf } from '../shared/secret.ts'
+import { missedSecret, secretOf } from '../shared/secret.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { connectionOptions, type RabbitmqLogin, shownAddress } from './address.ts'
 import { keepBytes } from './body.ts'
@@ -195,7 +195,7 @@ export class RabbitmqLink {
       throw missingClient('RabbitMQ', 'rabbitmq-client@5', cause)
     })
     const { password, ...login } = this.#login
-    const secret = password === undefined ? undefined : await secretOf(password, this.#calls)
+    const secret = password === undefined ? undefined : await secretOf(password, this.#calls).catch(missedSecret)
     const end = new AbortController()
     const options = connectionOptions(url, { ...login, password: secret }, end.signal)
     const connection = new Connection(options)

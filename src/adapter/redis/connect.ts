@@ -8,7 +8,7 @@ import { missingClient } from '../../contract/errors.ts'
 import { tooOld } from '../../platform/system/library-versions.ts'
 import type { Calls } from '../shared/calls.ts'
 import { serverName } from '../shared/dial.ts'
-import { secretOf } from '../shared/secret.ts'
+import { missedSecret, secretOf } from '../shared/secret.ts'
 import { hostnameOf, loginOf } from '../shared/server-url.ts'
 import type { Place } from './slots.ts'
 
@@ -56,7 +56,7 @@ export async function openConnection({ host, port }: Place, access: Access, call
     host,
     port,
     username,
-    password: await secretOf(password, calls),
+    password: await secretOf(password, calls).catch(missedSecret),
     ...(access.tls && { tls: tlsOf(host, access) }),
     db: Number(url.pathname.slice(1) || 0),
     connectTimeout: silenceMs,

@@ -1,6 +1,6 @@
 /** Asks the application for a password or token. */
 
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { type ErrorCode, isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import type { Calls } from './calls.ts'
@@ -19,8 +19,13 @@ export async function secretOf(secret: Secret, calls: Calls): Promise<string> {
 }
 
 /** Throws the error of a function for a secret as a refused login, which workers and subscriptions outlast. */
-export function failedSecret(cause: unknown): never {
+export function failedSecret(cause: unknown, code: ErrorCode = 'UNAUTHENTICATED'): never {
   if (isTroupeError(cause)) throw cause
   const message = 'the function that returns the password or token has failed: see `cause`'
-  throw new TroupeError('UNAUTHENTICATED', message, { cause })
+  throw new TroupeError(code, message, { cause })
+}
+
+/** Throws that error as a failed attempt to connect. Its text stays out of the log. */
+export function missedSecret(cause: unknown): never {
+  return failedSecret(cause, 'UNREACHABLE')
 }

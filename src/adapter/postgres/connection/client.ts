@@ -6,7 +6,7 @@ import type { Client, ClientConfig } from 'pg'
 import { TroupeError } from '../../../base/error.ts'
 import { missingClient } from '../../../contract/errors.ts'
 import { tooOld } from '../../../platform/system/library-versions.ts'
-import type { Secret } from '../../shared/secret.ts'
+import { missedSecret, type Secret } from '../../shared/secret.ts'
 import { type Address, addTlsFiles, type Host } from './address.ts'
 import { isCancelledWait } from './confirmation.ts'
 import { TYPES } from './encoding.ts'
@@ -89,8 +89,9 @@ function prepare(PgClient: typeof Client, { address, password }: Login, route: R
   const client = new PgClient({ ...configOf(address, route, tls), stream: () => socket }) as Prepared['client']
   // Before version 8.9, `pg` takes the function for a socket.
   if (typeof client.connection?.stream === 'function') throw tooOld('pg')
+  const asked = typeof password === 'function' ? () => Promise.resolve().then(password).catch(missedSecret) : password
   // `pg` gives the address and its global defaults priority over its options, so set these afterwards.
-  Object.assign(client, route.host, { binary: false }, password === undefined ? {} : { password })
+  Object.assign(client, route.host, { binary: false }, password === undefined ? {} : { password: asked })
   Object.assign(Reflect.get(client, 'connectionParameters'), { query_timeout: false })
   socket.realHost = route.ip ?? client.host
   if (typeof tls === 'object' && tls.servername && !client.host.startsWith('/')) client.host = tls.servername

@@ -46,3 +46,14 @@ test('if the function for the password of NATS throws, the login counts as refus
   await expect(driver.connect?.({ timeout: 60_000 })).rejects.toMatchObject({ code: 'UNAUTHENTICATED', cause })
   await driver.close()
 })
+
+test.each<[string, (password: Password) => FacetDriver]>([
+  ['RabbitMQ', (password) => rabbitmq('amqp://127.0.0.1:1', { password })],
+  ['Redis', (password) => redis('redis://127.0.0.1:1', { password })],
+])('if the function for the password of %s throws, no message of Troupe quotes its error', async (_, make) => {
+  const driver = make(() => Promise.reject(new Error('the vault refuses the key hunter2')))
+  const messageOf = () => driver.connect?.({ timeout: 200 }).catch(({ message }) => message)
+  await expect.poll(messageOf, { timeout: 60_000 }).toMatch(/function that returns the password|hunter2/)
+  expect(await messageOf()).not.toContain('hunter2')
+  await driver.close()
+})
