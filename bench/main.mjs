@@ -68,9 +68,9 @@ Modes that compare
 Modes that measure sizes and failures
   --keys 1000000       writes so many keys to three nodes. Prints the speed of random writes and reads beside that with
                        10,000 keys, the memory of each node, and how long a killed node takes to start. Then overwrites
-                       as many keys without a pause. The nodes have a memory limit of 1000 MB, or TROUPE_MEMORY_MB
+                       as many keys without a pause. The nodes have a memory limit of 1000 MB, or TROUPE_MEMORY
   --waiting 1000000    fills a queue of three nodes with so many messages, and prints the memory of each node. Set
-                       TROUPE_MEMORY_MB to measure messages that exceed the memory limit
+                       TROUPE_MEMORY to measure messages that exceed the memory limit
   --idle 1000          starts three nodes with so many groups, and waits two minutes. Then prints the share of a core
                        that each node uses; default 60 seconds
   --growth             prints the cost of a call with ten and a hundred times the connections, watchers, queues, bytes

@@ -70,7 +70,7 @@ async function main() {
     ...number('copies', values.copies),
     ...number('shards', values.shards),
     ...number('clients', values.clients),
-    ...number('virtualSeconds', values.seconds),
+    ...(values.seconds === undefined ? {} : { duration: `${number('seconds', values.seconds).seconds}s` }),
     ...(values.faults === undefined ? {} : { faults: values.faults.split(',').filter(Boolean) }),
     ...(values.small === undefined ? {} : { small: values.small }),
   }
@@ -247,8 +247,7 @@ function replay(values, { seed, workload }) {
 function number(name, text) {
   if (text === undefined) return {}
   const value = Number(text)
-  if (!Number.isSafeInteger(value) || value < 1)
-    fail(`--${name === 'virtualSeconds' ? 'seconds' : name} must be an integer of at least 1, got ${text}`)
+  if (!Number.isSafeInteger(value) || value < 1) fail(`--${name} must be an integer of at least 1, got ${text}`)
   return { [name]: value }
 }
 

@@ -33,7 +33,7 @@ const value = new Uint8Array(VALUE_BYTES).fill(1)
  * @param {{ keys: number, seconds: number, json: boolean }} options
  */
 export async function printKeys(site, { keys, seconds, json }) {
-  process.env.TROUPE_MEMORY_MB ??= '1000'
+  process.env.TROUPE_MEMORY ??= '1000 MB'
   const many = await filled(site, 'many', keys)
   const few = await filled(site, 'few', FEW)
   await idle(site.pids, IDLE_SECONDS)

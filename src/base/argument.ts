@@ -71,14 +71,14 @@ function shownText(given: string): string {
 
 /**
  * Throws `INVALID_ARGUMENT` if an option is not in `known`. `what` names the function that takes the options. Allocates
- * nothing. The name `former` passes too, but no hint shows it.
+ * nothing.
  */
-export function refuseUnknownOptions(what: string, options: object, known: ReadonlySet<string>, former?: string): void {
+export function refuseUnknownOptions(what: string, options: object, known: ReadonlySet<string>): void {
   if (typeof options !== 'object' || options === null) {
     throw badArgument(`the options of ${what}`, 'an object', options)
   }
   for (const name in options) {
-    if (!known.has(name) && name !== former) throw invalidArgument(unknownName(`${what} has no option`, name, known))
+    if (!known.has(name)) throw invalidArgument(unknownName(`${what} has no option`, name, known))
   }
 }
 

@@ -104,7 +104,7 @@ export async function afterFirstLoss(driver: FacetDriver): Promise<readonly unkn
 /** Returns what a group learns that begins at offset 1 of a topic which has kept only the offsets 3 and 4. */
 export async function skippedOn(driver: FacetDriver): Promise<readonly unknown[]> {
   await using troupe = (await open({ driver })) as Troupe
-  const topic = troupe.topic(defineTopic<number>('short', { partitions: 1, retention: { count: 2 } }))
+  const topic = troupe.topic(defineTopic<number>('short', { partitions: 1, maxRecords: 2 }))
   for (const value of [0, 1, 2, 3, 4]) await topic.publish(value)
   const skipped: unknown[] = []
   const from = { offsets: new Map([[0, 1n]]) }

@@ -70,7 +70,7 @@ describe.skipIf(!hasNats)('hosted NATS (these tests are skipped without nats-ser
     const server = await start()
     const before = (await connect(server.address)).topic(events)
     for (let count = 0; count < 20; count++) await before.publish('x'.repeat(10_000))
-    const changed = defineTopic<string>('events', { partitions: 2, retention: { count: 1000 } })
+    const changed = defineTopic<string>('events', { partitions: 2, maxRecords: 1000 })
     await (await connect(server.address, { maxBytes: 100_000 })).topic(changed).publish('last')
     expect(await server.ask('STREAM.INFO.troupe-topics-events')).toMatchObject({ state: { messages: 21 } })
   })

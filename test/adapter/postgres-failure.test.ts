@@ -270,8 +270,8 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
     expect(failures).toEqual([text])
   })
 
-  test('a watch on PostgreSQL that resumes after `historyMs` ends with COMPACTED if changes were deleted, and otherwise continues', async () => {
-    const { driver } = await connect(undefined, { historyMs: 1000 })
+  test('a watch on PostgreSQL that resumes after `history.retention` ends with COMPACTED if changes were deleted, and otherwise continues', async () => {
+    const { driver } = await connect(undefined, { history: { retention: 1000 } })
     const first = await driver.maps.set('old', 'a', new Uint8Array(1), {})
     const last = await driver.maps.set('old', 'a', new Uint8Array(2), {})
     await until(async () => (await server.run(`SELECT count(*) FROM test_${tests}.changes`)) === '0')

@@ -89,7 +89,7 @@ describe.skipIf(Postgres.programs() === undefined)('a PostgreSQL that goes back 
   })
 
   test('a reader that the retention has overtaken does not count the offsets that were left out', async () => {
-    const topic = (await start()).topic(defineTopic<number>('short', { partitions: 1, retention: { count: 1 } }))
+    const topic = (await start()).topic(defineTopic<number>('short', { partitions: 1, maxRecords: 1 }))
     await topic.publish(0, LONG)
     await topic.reset('late', 'earliest', LONG)
     await (await server.keep('failover'))()

@@ -256,7 +256,7 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
   })
 
   test('keys and ids that differ only after 4,000 bytes stay whole and distinct', async () => {
-    const { jobs } = await start({ perKey: { rate: { messages: 100, per: 1000 } } })
+    const { jobs } = await start({ perKey: { rate: { limit: 100, per: 1000 } } })
     const stem = randomBytes(3000).toString('base64')
     const keys = [`${stem}a`, `${stem}b`]
     for (const key of [...keys, ...keys]) await jobs.send('long', { key, deduplicate: key, delay: 1 })

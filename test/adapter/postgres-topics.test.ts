@@ -181,12 +181,12 @@ describe.skipIf(Postgres.programs() === undefined)('topics in PostgreSQL (these 
 
   test('the retention deletes records by their bytes and age, and follows a new definition', async () => {
     const { troupe } = await program()
-    const topicWith = (retention: object) => troupe.topic(defineTopic<unknown>('kept', { partitions: 1, retention }))
-    const sized = topicWith({ bytes: 3500 })
+    const topicWith = (limits: object) => troupe.topic(defineTopic<unknown>('kept', { partitions: 1, ...limits }))
+    const sized = topicWith({ maxBytes: 3500 })
     await sized.publishAll(numbers(10).map(() => new Uint8Array(1000)))
     expect(await sized.partitions()).toMatchObject([{ first: 7n, end: 10n, records: 3, bytes: 3093 }])
-    await topicWith({ bytes: Number.POSITIVE_INFINITY }).publishAll(numbers(3000))
-    const counted = topicWith({ count: 2, age: 3_600_000 })
+    await topicWith({ maxBytes: Number.POSITIVE_INFINITY }).publishAll(numbers(3000))
+    const counted = topicWith({ maxRecords: 2, retention: 3_600_000 })
     await counted.publish('last')
     await until(async () => (await counted.partitions())[0]?.records === 2)
     expect(await valuesOf(counted)).toEqual([2999, 'last'])
@@ -218,7 +218,7 @@ describe.skipIf(Postgres.programs() === undefined)('topics in PostgreSQL (these 
     const { troupe } = await program({ schema: 'swept' })
     const topic = troupe.topic(defineTopic<number>('gone'))
     await topic.publishAll(numbers(3000))
-    for await (const _ of topic.subscribe({ group: 'g', expires: 1 })) break
+    for await (const _ of topic.subscribe({ group: 'g', retention: 1 })) break
     await until(async () => (await topic.groups()).length === 0)
     await server.run('UPDATE swept.topic_groups SET expires_at = expires_at - 30000')
     await until(async () => (await server.run('SELECT count(*) FROM swept.topic_groups')) === '0')

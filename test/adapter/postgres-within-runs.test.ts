@@ -207,7 +207,9 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
       late = context
       return new Promise(() => {})
     }
-    await expect(resultOf('late', hang, { timeout: 1, maxAttempts: 1 })).rejects.toMatchObject({ code: 'TIMEOUT' })
+    await expect(resultOf('late', hang, { attemptTimeout: 1, maxAttempts: 1 })).rejects.toMatchObject({
+      code: 'TIMEOUT',
+    })
     await expect(transact((client) => book(client, 'late', late as StepContext))).rejects.toMatchObject({
       code: 'FENCED',
     })

@@ -163,8 +163,8 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     ends.push(() => process.off('warning', note))
     await one.queue(defineQueue<number>('orders', { maxAttempts: 3 })).send(1)
     await two.queue(defineQueue<number>('orders', { maxAttempts: 2 })).send(2)
-    await one.topic(defineTopic<number>('bills', { retention: { count: 3 } })).publish(1)
-    await two.topic(defineTopic<number>('bills', { retention: { count: 2 } })).publish(2)
+    await one.topic(defineTopic<number>('bills', { maxRecords: 3 })).publish(1)
+    await two.topic(defineTopic<number>('bills', { maxRecords: 2 })).publish(2)
     await until(() => warnings.length === 2)
     expect(warnings).toMatchObject([
       expect.stringContaining('now maxAttempts 2.'),

@@ -88,7 +88,7 @@ test('with a wrong key, a new cluster serves no kind of data and changes no back
   const [folder, key, other] = [scratch(), await newKey(), await newKey()]
   await leaveBackups(folder, `key=${key}`)
   const before = readdirSync(folder)
-  const backup = `${folder}?every=1s&keep=1&restore=automatic&key=${other}`
+  const backup = `${folder}?every=1s&maxBackups=1&restore=automatic&key=${other}`
   const dataDir = scratch()
   await expect(open({ backup, dataDir })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   const { client, connect, http } = await startNode(backup)
@@ -143,7 +143,7 @@ test('an empty cluster stays out of a history until troupe restore has loaded it
   const folder = scratch()
   await leaveBackups(folder)
   const before = readdirSync(folder)
-  const { client, connect } = await startNode(`${folder}?every=1s&keep=1`)
+  const { client, connect } = await startNode(`${folder}?every=1s&maxBackups=1`)
   await failsWith(client, 'WRONG_CLUSTER')
   expect((await troupe(['doctor'], connect)).stdout).toMatch(/ERROR BACKUP_FAILED.*WRONG_CLUSTER/s)
   expect(readdirSync(folder)).toEqual(before)

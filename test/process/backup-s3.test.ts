@@ -39,7 +39,7 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
   })
 
   test('each lasting fault of the target has its code, keeps the last good backup, and ends by itself', async () => {
-    const { client } = await startNode(`${s3.address('faults')}&every=1s&keep=1`, s3.environment)
+    const { client } = await startNode(`${s3.address('faults')}&every=1s&maxBackups=1`, s3.environment)
     const faults: readonly (readonly [string, RegExp, (response: ServerResponse) => unknown])[] = [
       ['FULL', /^PUT/, (response) => refuse(response, 507, 'XMinioStorageFull')],
       ['FORBIDDEN', /^PUT/, (response) => refuse(response, 403, 'AccessDenied')],
@@ -106,7 +106,7 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
     const connect = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`)
     const settings = {
       ...s3.environment,
-      TROUPE_BACKUP: `${s3.address('shop')}&every=3s&keep=2&restore=automatic&key=${await newKey()}`,
+      TROUPE_BACKUP: `${s3.address('shop')}&every=3s&maxBackups=2&restore=automatic&key=${await newKey()}`,
       TROUPE_JOIN: connect.join(),
       SESSION_SECRET: 'a secret that is only for testing the shop',
     }

@@ -32,7 +32,7 @@ test(
   'a node with a small memory limit keeps more data than fits into it, also after it was killed',
   async () => {
     let megabytes = 256
-    const environmentOf = () => ({ TROUPE_MEMORY_MB: `${megabytes}` })
+    const environmentOf = () => ({ TROUPE_MEMORY: `${megabytes} MB` })
     const cluster = await ProcessCluster.start({ size: 1, environmentOf })
     const contents = (await cluster.client()).map(defineMap<Uint8Array>('contents'))
     const valueOfKey = (at: number): Uint8Array => new Uint8Array(VALUE_BYTES).fill(at)
@@ -72,7 +72,7 @@ test(
 test(
   'a single node loses no record of a topic, and does not stop, if a bit flips in its cold files',
   async () => {
-    const cluster = await ProcessCluster.start({ size: 1, environmentOf: () => ({ TROUPE_MEMORY_MB: '256' }) })
+    const cluster = await ProcessCluster.start({ size: 1, environmentOf: () => ({ TROUPE_MEMORY: '256 MB' }) })
     const news = (await cluster.client()).topic(defineTopic<string>('news', { partitions: 1 }))
     const directory = cluster.directoryOf('n1')
     const first = 'the first record'

@@ -29,7 +29,7 @@ const ROUND = Object.entries(FAMILIES).flatMap(([family, kinds]) => CASES.map((r
 const ROUNDS = Array.from({ length: sizeOf('deploy-pauses', 1) }, () => ROUND).flat()
 
 function startReplica(options: OpenOptions, kinds: readonly string[]): OsProcess {
-  const json = JSON.stringify({ ...options, waitForClusterMs: 60_000 })
+  const json = JSON.stringify({ ...options, waitForCluster: 60_000 })
   return new OsProcess(process.execPath, [join(root, 'test/process/deploy-replica.mjs'), json, ...kinds])
 }
 

@@ -34,7 +34,7 @@ async function nodesUp(): Promise<number> {
 }
 
 test('`troupe drill` cuts a node off for a while, and reports which calls each side refused, which reads were stale, and how long the recovery took', async () => {
-  const words = ['drill', 'split', 'n3', '--seconds', '10', '--json', '--connect', connect]
+  const words = ['drill', 'split', 'n3', '--duration', '10s', '--json', '--connect', connect]
   const { code, stdout, stderr } = await troupe(words)
   expect(stderr).toBe('')
   expect(code).toBe(0)
@@ -55,7 +55,16 @@ test('`troupe drill` cuts a node off for a while, and reports which calls each s
 })
 
 test('if the `troupe drill` command is killed while it cuts off a node, `troupe status` shows both sides, and the nodes end the cut by themselves', async () => {
-  const drill = new OsProcess(process.execPath, [main, 'drill', 'split', 'n3', '--seconds', '60', '--connect', connect])
+  const drill = new OsProcess(process.execPath, [
+    main,
+    'drill',
+    'split',
+    'n3',
+    '--duration',
+    '60s',
+    '--connect',
+    connect,
+  ])
   await drill.says('cannot reach')
   await until(async () => (await nodesUp()) < 3)
   await drill.end('SIGKILL')
@@ -75,6 +84,6 @@ test('`troupe drill` refuses a cluster with another name than the given one, unk
   expect(await refused('n3', '--cluster', 'shop')).toContain("must be 'shop', got 'dev'")
   expect(await refused('n9')).toContain("must be one of n1, n2, n3, got 'n9'")
   expect(await refused('n1,n2,n3')).toContain('some of n1, n2, n3, but not all')
-  expect(await refused('n3', '--seconds', '601')).toContain('must be at most 10m, got 601s')
+  expect(await refused('n3', '--duration', '601s')).toContain('must be at most 10m, got 601s')
   expect(await nodesUp()).toBe(3)
 })

@@ -69,7 +69,7 @@ async function startThree(): Promise<{ readonly addresses: string[]; readonly pr
       TROUPE_DATA_DIR: join(directory, name),
       // This timeout is longer than any pause of a busy machine, and shorter than the computation that blocks a node
       // below.
-      TROUPE_ELECTION_TIMEOUT_MS: '4000',
+      TROUPE_ELECTION_TIMEOUT: '4000',
     })
   })
   await Promise.all(processes.map((started, at) => started.says(`open n${at + 1}`)))

@@ -74,7 +74,7 @@ test.each([
   ['process.exit(3)', { code: 'HANDLER_FAILED' }],
   ["return new Promise(() => setTimeout(() => { throw new Error('late') }))", { message: 'late' }],
   ['context.emit()', { code: 'UNSUPPORTED' }],
-  ['context.result(1, { keep: -1 })', { code: 'INVALID_ARGUMENT' }],
+  ['context.result(1, { retention: -1 })', { code: 'INVALID_ARGUMENT' }],
   ['context.progress(() => {})', { code: 'UNSERIALIZABLE' }],
 ])('`%s` fails one attempt', async (code, error) => {
   const retry = vi.fn<(error: unknown) => number>(() => 0)

@@ -22,7 +22,7 @@ function run(program: string) {
 
 test('a node and its client take calls before they have opened, and keep their order', () => {
   const ended = run(`mute((address, server) => server.close(() => {
-    const client = openNow({ connect: [address], waitForClusterMs: 25000 })
+    const client = openNow({ connect: [address], waitForCluster: 25000 })
     const node = openNow({ listen: address, dataDir: 'data' })
     const jobs = defineQueue('jobs')
     const seen = []
@@ -59,7 +59,7 @@ test('drain during the opening lets the first message of a queue arrive', () => 
 
 test('close at any time of the opening leaves nothing running', () => {
   const ended = run(`mute(async (address) => {
-    for (const options of [{ dataDir: 'data' }, { connect: [address], waitForClusterMs: Infinity }])
+    for (const options of [{ dataDir: 'data' }, { connect: [address], waitForCluster: Infinity }])
       for (const delay of [0, 1, 100]) {
         const troupe = openNow(options)
         troupe.queue(defineQueue('jobs')).work(() => {})

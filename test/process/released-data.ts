@@ -31,7 +31,7 @@ const account = defineEntity('account', {
 
 /** The steps of workflows that this process has executed. */
 const executed: string[] = []
-const kept = { keep: NINE_YEARS }
+const kept = { retention: NINE_YEARS }
 const double = defineWorkflow('double', (run, n: number) => run.step('double', () => n * 2), kept)
 const order = defineWorkflow(
   'order',
@@ -149,7 +149,7 @@ export async function expectDataOfThird(troupe: Troupe): Promise<void> {
   expect(await gather(stock.scan({ prefix: 'item-' }))).toHaveLength(20)
   expect(await valuesOf(troupe, defineMap('ledger', { sharding: 'range' }))).toEqual([190])
   expect(await troupe.rateLimit('logins', { limit: 1, per: NINE_YEARS }).take('ann')).toMatchObject({ allowed: false })
-  const reports = troupe.queue(defineQueue('reports', { history: { count: 100, age: NINE_YEARS } }))
+  const reports = troupe.queue(defineQueue('reports', { history: { maxMessages: 100, retention: NINE_YEARS } }))
   expect((await gather(reports.history())).map(({ result }) => result).sort((a, b) => Number(a) - Number(b))).toEqual([
     1, 2, 3, 4, 5,
   ])

@@ -31,7 +31,7 @@ async function platform() {
         roles: 'automatic',
         founders: 1,
         shards: 4,
-        waitForClusterMs: 60_000,
+        waitForCluster: 60_000,
         logLevel: 'error',
       } as const
       const troupe = await open({ ...place, ...shared })

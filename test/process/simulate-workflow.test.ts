@@ -108,7 +108,7 @@ describe('a sound workflow', () => {
 
   test('a step that hangs fails with its timeout in each round', async () => {
     const hang = defineWorkflow('hang', (run) =>
-      run.step('wait', () => new Promise(() => {}), { timeout: 500, maxAttempts: 1 }),
+      run.step('wait', () => new Promise(() => {}), { attemptTimeout: 500, maxAttempts: 1 }),
     )
     expect(await simulateWorkflow(hang, undefined)).toMatchObject({ failure: undefined, error: { code: 'TIMEOUT' } })
   })

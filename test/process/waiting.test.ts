@@ -6,7 +6,7 @@ import type { OpenOptions } from '../../src/api/runtime/options.ts'
 import { defineMap, open, type Troupe } from '../../src/entry/index.ts'
 import { freePorts, until } from './os-process.ts'
 
-const FOR_EVER = { waitForClusterMs: Number.POSITIVE_INFINITY }
+const FOR_EVER = { waitForCluster: Number.POSITIVE_INFINITY }
 const opened: Troupe[] = []
 let directory: string
 let addresses: string[]
@@ -53,9 +53,9 @@ test('a node and a client wait for longer than the timeout of a call, say for wh
 test('the timeout names the nodes that a new cluster lacks, and frees the directory and the port', async () => {
   await node(1)
   const refusal = { code: 'NO_QUORUM', details: { missing: [addresses[2]] } }
-  await expect(node(0, { waitForClusterMs: 300 })).rejects.toMatchObject(refusal)
+  await expect(node(0, { waitForCluster: 300 })).rejects.toMatchObject(refusal)
   await node(0)
-  await expect(start({ connect: addresses, waitForClusterMs: 300 })).rejects.toMatchObject({
+  await expect(start({ connect: addresses, waitForCluster: 300 })).rejects.toMatchObject({
     ...refusal,
     message: expect.stringContaining(`after 300 ms: no answer comes from ${addresses[2]}. Start the missing nodes`),
   })
@@ -64,7 +64,7 @@ test('the timeout names the nodes that a new cluster lacks, and frees the direct
 test('after a restart the timeout names the members that are down, and a majority is enough', async () => {
   await Promise.all([0, 1, 2].map((at) => node(at, FOR_EVER)))
   await closeAll()
-  const { message } = await node(0, { waitForClusterMs: 300 }).catch((error) => error)
+  const { message } = await node(0, { waitForCluster: 300 }).catch((error) => error)
   for (const address of addresses.slice(1)) expect(message).toContain(address)
   await Promise.all([0, 1].map((at) => node(at, FOR_EVER)))
 })

@@ -25,7 +25,7 @@ async function heardWith(seed: number): Promise<readonly string[]> {
     seed,
     nodes: 3,
     faults: ['crash', 'partition'],
-    virtualSeconds: 5,
+    duration: '5s',
   })
   expect(result.failure).toBeUndefined()
   return heard

@@ -28,7 +28,7 @@ function work({ troupe }: Application, run: string): void {
     context.set(ledger, key, run)
     context.emit(letters, run, { key })
     context.emit(reminders, run, { key, delay: 3_600_000 })
-    context.result(run, { keep: 3_600_000 })
+    context.result(run, { retention: 3_600_000 })
   })
 }
 

@@ -130,7 +130,7 @@ test('a clear of many keys, and a burst of changes, invalidate all keys of the s
   const scene = await begin()
   const writer = scene.application().troupe.map(plain())
   const { troupe, computer } = scene.application()
-  const map = troupe.map(cached({ cache: { maxStalenessMs: 60_000 } }))
+  const map = troupe.map(cached({ cache: { maxStaleness: 60_000 } }))
   const keys = Array.from({ length: 1100 }, (_, at) => `${at}`.padEnd(200, '.'))
   await scene.settled(map.getMany(['t/a', 't/b']))
   void computer.block(500)
@@ -151,7 +151,7 @@ test('a restoration ends the cached absences of an empty cluster', async () => {
   await source.settled(source.application().troupe.map(plain()).set('t/a', 1))
   const backup = await backUp(source)
   const scene = await begin({ shards: SHARDS, seed: 77 })
-  const map = scene.application().troupe.map(cached({ cache: { maxStalenessMs: 600_000 } }))
+  const map = scene.application().troupe.map(cached({ cache: { maxStaleness: 600_000 } }))
   await read(scene, map)
   expect(await read(scene, map)).toEqual([undefined, 'cached'])
   await scene.settled(operator(scene).driver.backups.restore(reading(backup), LONG_TIMEOUT))
@@ -225,7 +225,7 @@ test.each([
     const { troupe } = scene.application()
     await scene.settled(troupe.map(plain({ sharding })).set('t/', 0, LONG_TIMEOUT))
     const counters = new Counters(scene)
-    const definition = cached({ sharding, cache: { maxStalenessMs: BOUND_MS } })
+    const definition = cached({ sharding, cache: { maxStaleness: BOUND_MS } })
     const readers = [nodes, ...nodes.map((node) => [node])].map((seeds) =>
       scene.application(seeds).troupe.map(definition),
     )

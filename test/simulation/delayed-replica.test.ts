@@ -5,7 +5,7 @@ import { Scene } from './scene.ts'
 
 const values = defineMap<number>('values')
 
-test('a replica whose messages are a second late refuses reads with `maxStalenessMs: 200`, and answers again once they are in time', async () => {
+test('a replica whose messages are a second late refuses reads with `maxStaleness: 200`, and answers again once they are in time', async () => {
   // The nodes of lower seeds do not measure the delay.
   const scene = await Scene.begin({ seed: 402 })
   const { leader, followers } = scene
@@ -15,7 +15,7 @@ test('a replica whose messages are a second late refuses reads with `maxStalenes
   /** When each value was acknowledged. A value is its index here. */
   const writtenAt: Millis[] = []
   /** Writes for a while. Returns for each read how long its value had been replaced, or the code of its error. */
-  const agesOf = async (read: 'local' | { readonly maxStalenessMs: Millis }): Promise<(Millis | string)[]> => {
+  const agesOf = async (read: 'local' | { readonly maxStaleness: Millis }): Promise<(Millis | string)[]> => {
     const reads: Promise<Millis | string>[] = []
     for (let round = 0; round < 50; round++) {
       await scene.settled(writer.set('key', writtenAt.length))
@@ -31,7 +31,7 @@ test('a replica whose messages are a second late refuses reads with `maxStalenes
     }
     return scene.settled(Promise.all(reads))
   }
-  const bounded = { maxStalenessMs: 200 }
+  const bounded = { maxStaleness: 200 }
   const isTooOld = (age: Millis | string): boolean => typeof age === 'number' && age > 200
   expect((await agesOf(bounded)).filter((age) => typeof age === 'string' || isTooOld(age))).toEqual([])
 

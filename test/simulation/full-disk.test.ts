@@ -245,7 +245,7 @@ test.each([
   'a cleared map and expired records leave a disk with much room, without further writes (data %s)',
   async (_, seed) => {
     const { scene, troupe } = await begin({ nodes: 1, seed, diskBytes: 4 * DISK_BYTES, logBytes: 512 * KB })
-    const topic = troupe.topic(defineTopic<string>('events', { partitions: 1, retention: { age: 40_000 } }))
+    const topic = troupe.topic(defineTopic<string>('events', { partitions: 1, retention: 40_000 }))
     for (let at = 0; at < 45; at++) await scene.settled(topic.publish(VALUE))
     await write(scene, troupe, 45)
     await scene.pass(2000)

@@ -154,7 +154,7 @@ describe('a follower', () => {
     const { troupe: near } = scene.application([late])
     const found: unknown[] = []
     for (const end = scene.now + 10_000; scene.now < end; await scene.pass(20)) {
-      const read = near.map(values).get('tea', { read: { maxStalenessMs: 1000 }, timeout: 100 })
+      const read = near.map(values).get('tea', { read: { maxStaleness: 1000 }, timeout: 100 })
       found.push((await scene.settled(read.catch(() => undefined)))?.value)
     }
     expect(new Set(found)).toEqual(new Set([undefined, 'new']))

@@ -93,8 +93,8 @@ describe('ten nodes and ten applications', () => {
 
   test('ten applications start no more messages in a period than the rates of the queue and its keys allow', async () => {
     const [rate, keyRate] = [
-      { messages: 60, per: 1000 },
-      { messages: 4, per: 1000 },
+      { limit: 60, per: 1000 },
+      { limit: 4, per: 1000 },
     ]
     const log = await workOff({ order: 'none', rate, perKey: { rate: keyRate } }, 500)
     expect(mostWithin(log, 1000)).toBeLessThanOrEqual(60)

@@ -5,7 +5,7 @@ import { transactionsOf } from '../../src/testing/simulation/check/accounts.ts'
 import type { AtomicCall } from '../../src/testing/simulation/check/atomics.ts'
 import type { Life, Watched } from '../../src/testing/simulation/check/expiry.ts'
 
-const SIZE = { seed: 12, nodes: 3, shards: 2, virtualSeconds: 15 }
+const SIZE = { seed: 12, nodes: 3, shards: 2, duration: '15s' } as const
 
 test.each<[string, readonly FaultKind[]]>([
   ['programs are killed and suspended while they commit', ['kill', 'stall']],
@@ -15,7 +15,7 @@ test.each<[string, readonly FaultKind[]]>([
     workload: 'accounts',
     faults,
     ...SIZE,
-    virtualSeconds: 20,
+    duration: '20s',
   })
   expect(failure).toBeUndefined()
   const events = history as readonly AccountEvent[]

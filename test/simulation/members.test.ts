@@ -11,7 +11,7 @@ test.each(SEEDS)(
       seed,
       nodes: 5,
       clients: 4,
-      virtualSeconds: 40,
+      duration: '40s',
       faults: ['transfer', 'crash', 'partition', 'replacement', 'clock'],
     })
     expect(failure).toBeUndefined()

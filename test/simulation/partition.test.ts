@@ -162,8 +162,7 @@ test('at a node that has missed a second of writes, linearizable, session, bound
   const token = await write('new')
   await scene.pass(1000)
   // Bounded: the node refuses where its state is too old, and answers where it is not.
-  const bounded = (maxStalenessMs: number) =>
-    scene.settled(three.map(strict).get('second', { read: { maxStalenessMs } }))
+  const bounded = (maxStaleness: number) => scene.settled(three.map(strict).get('second', { read: { maxStaleness } }))
   await expect(bounded(500)).rejects.toMatchObject({ code: 'NO_QUORUM' })
   expect((await bounded(60_000))?.value).toBe('old')
   // Eventual: the node answers with what it has.

@@ -111,7 +111,7 @@ describe('a pipeline over several shards, and flows, under faults', () => {
           ends = await valuesOf(troupe, served)
           flows = await valuesOf(troupe, shelf)
         },
-        { seed, nodes: 3, shards: 4, virtualSeconds: 8, faults },
+        { seed, nodes: 3, shards: 4, duration: '8s', faults },
       )
       expect(failure).toBeUndefined()
       expect(accepted.flows.size).toBeGreaterThan(10)

@@ -28,7 +28,7 @@ const nap = defineWorkflow(
       run.signal('poke'),
     ])
   },
-  { timeout: 2 * NAP_MS, keep: NAP_MS },
+  { timeout: 2 * NAP_MS, retention: NAP_MS },
 )
 
 /** Starts a program that uses only the first node. */

@@ -99,7 +99,7 @@ async function run(
       end.abort()
       await receiving
     },
-    { seed, nodes: 3, shards: 2, virtualSeconds: 20, faults },
+    { seed, nodes: 3, shards: 2, duration: '20s', faults },
   )
   return { failure, record }
 }

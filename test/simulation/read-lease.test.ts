@@ -17,7 +17,7 @@ describe('the simulation', () => {
         nodes: 3,
         shards: 1,
         clients: 6,
-        virtualSeconds: 30,
+        duration: '30s',
         faults: ['clock', 'partition', 'pause', 'crash', 'restart'],
       })
       expect(failure).toBeUndefined()

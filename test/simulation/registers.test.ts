@@ -198,7 +198,7 @@ describe('Paxos registers in a cluster', () => {
 
   const seeds = [1, 4, 7, 10, 12, 18]
   test.each(seeds)('registers are linearizable under the faults of seed %i', async (seed) => {
-    const { failure, history } = await simulate({ seed, consensus: 'paxos', virtualSeconds: 10 })
+    const { failure, history } = await simulate({ seed, consensus: 'paxos', duration: '10s' })
     expect(failure).toBeUndefined()
     expect(history.operations.some(({ outcome }) => outcome === 'ok')).toBe(true)
   })

@@ -4,7 +4,7 @@ import { Scene } from './scene.ts'
 
 const HOUR = 3_600_000
 const MINUTE = 60_000
-const events = defineTopic<number>('events', { partitions: 2, retention: { age: 2 * HOUR } })
+const events = defineTopic<number>('events', { partitions: 2, retention: 2 * HOUR })
 
 /** Lets the group read until no records are left, and returns them. */
 async function readAll(scene: Scene, troupe: Troupe): Promise<readonly number[]> {

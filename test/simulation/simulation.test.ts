@@ -12,13 +12,13 @@ describe('a simulated cluster keeps its promises', () => {
   // `test/smoke/workloads.test.ts` has the first two.
   const seeds = [3, 4, 5]
   test.each(seeds)('a cluster keeps all promises under the faults of seed %i', async (seed) => {
-    const { failure } = await simulate({ seed, virtualSeconds: 15 })
+    const { failure } = await simulate({ seed, duration: '15s' })
     expect(resultOf(seed, failure)).toBe('all promises kept')
   })
 
   const kinds = FAULTS.map((kind) => [kind] as const)
   test.each(kinds)('a cluster keeps all promises under faults of the kind %s', async (kind: FaultKind) => {
-    const { failure, history } = await simulate({ seed: 99, nodes: 3, faults: [kind], virtualSeconds: 15 })
+    const { failure, history } = await simulate({ seed: 99, nodes: 3, faults: [kind], duration: '15s' })
     expect(resultOf(99, failure)).toBe('all promises kept')
     expect(history.operations.some(({ outcome }) => outcome === 'ok')).toBe(true)
   })
@@ -41,7 +41,7 @@ describe('a fault reaches the state for which it exists', () => {
         seed,
         nodes: 3,
         faults: [fault, 'slow-disk'],
-        virtualSeconds: 40,
+        duration: '40s',
       })
       expect(resultOf(seed, failure)).toBe('all promises kept')
       count += coverage[state]
@@ -51,7 +51,7 @@ describe('a fault reaches the state for which it exists', () => {
 })
 
 describe('a seed', () => {
-  const run = (seed: number) => simulate({ seed, nodes: 3, virtualSeconds: 10, faults: FAULTS })
+  const run = (seed: number) => simulate({ seed, nodes: 3, duration: '10s', faults: FAULTS })
 
   test('the same seed gives the same trace and history, and another seed gives others', async () => {
     const [once, again, other] = [await run(5), await run(5), await run(6)]
@@ -66,7 +66,7 @@ describe('a seed', () => {
   })
 
   test('every operation succeeds in a run without faults', async () => {
-    const { history, faults } = await simulate({ seed: 3, nodes: 3, faults: [], virtualSeconds: 10 })
+    const { history, faults } = await simulate({ seed: 3, nodes: 3, faults: [], duration: '10s' })
     expect(faults).toBe(0)
     // Leave out the first two seconds, in which the cluster elects its leaders.
     const settled = history.operations.filter(({ invokedAt }) => invokedAt > 2e9)
@@ -91,7 +91,7 @@ describe('an application of the user', () => {
         const found = await map.get(node, { timeout: 60_000 })
         if (found?.value !== start) throw new Error(`${node} reads ${found?.value} and wrote ${start}`)
       },
-      { seed: 1, nodes: 3, shards: 2, virtualSeconds: 30, faults: ['crash'] },
+      { seed: 1, nodes: 3, shards: 2, duration: '30s', faults: ['crash'] },
     )
     expect(failure).toBeUndefined()
     expect(ok).toBe(true)
@@ -101,7 +101,7 @@ describe('an application of the user', () => {
 
   test('an application that rejects fails the simulation', async () => {
     const application = async () => Promise.reject(new Error('the till is short'))
-    const { ok, failure } = await simulateApplication(application, { seed: 1, nodes: 1, faults: [], virtualSeconds: 3 })
+    const { ok, failure } = await simulateApplication(application, { seed: 1, nodes: 1, faults: [], duration: '3s' })
     expect(ok).toBe(false)
     expect(failure).toContain('the till is short')
   })

@@ -78,7 +78,7 @@ test('a follower whose link is too thin for a burst of writes serves small ones,
   await scene.settled(fill(scene.application([leader]).troupe, files, 2))
   await scene.pass(1000)
   const reader = scene.application([thin]).troupe.map(files)
-  const read = reader.get('file-31', { read: { maxStalenessMs: 500 }, timeout: 300 })
+  const read = reader.get('file-31', { read: { maxStaleness: 500 }, timeout: 300 })
   await expect(scene.settled(read)).rejects.toMatchObject({ code: 'NO_QUORUM' })
   expect((await writeThrough(scene, thin)).slowestMs).toBeLessThan(250)
   scene.close()

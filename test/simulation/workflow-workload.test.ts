@@ -8,7 +8,7 @@ test.each<[string, number, readonly FaultKind[]]>([
   ['programs are killed and suspended', 12, ['kill', 'stall']],
   ['nodes crash and are cut off', 15, ['crash', 'partition', 'kill']],
 ])('each run ends once, has its effects once and keeps its limits while %s', async (_, seed, faults) => {
-  const options = { workload: 'workflows', seed, faults, nodes: 3, shards: 2, virtualSeconds: 12 } as const
+  const options = { workload: 'workflows', seed, faults, nodes: 3, shards: 2, duration: '12s' } as const
   const { failure, history, faults: injected } = await simulateWorkload(options)
   expect(failure).toBeUndefined()
   expect(injected).toBeGreaterThan(1)

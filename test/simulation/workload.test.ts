@@ -17,7 +17,7 @@ const resultOf = (workload: string, seed: number, failure: string | undefined): 
 // Leave out the workload `emptied`, which lets more than an hour pass and takes as long as twenty other seeds.
 describe.each(WORKLOADS.filter((name) => name !== 'emptied'))('the workload %s', (workload: WorkloadName) => {
   test(`the workload ${workload} has the same history for the same seed`, async () => {
-    const run = () => simulateWorkload({ workload, seed: 7, nodes: 3, virtualSeconds: 6 })
+    const run = () => simulateWorkload({ workload, seed: 7, nodes: 3, duration: '6s' })
     const [once, again] = [await run(), await run()]
     expect(again.traceHash).toBe(once.traceHash)
     expect(again.history).toEqual(once.history)
@@ -25,14 +25,14 @@ describe.each(WORKLOADS.filter((name) => name !== 'emptied'))('the workload %s',
 })
 
 test('the workload platform has the same history for the same seed', async () => {
-  const run = () => simulatePlatform({ seed: 7, nodes: 3, virtualSeconds: 6 })
+  const run = () => simulatePlatform({ seed: 7, nodes: 3, duration: '6s' })
   const [once, again] = [await run(), await run()]
   expect(again.traceHash).toBe(once.traceHash)
   expect(again.history).toEqual(once.history)
 })
 
 test('a seed does not depend on the stack traces that its programs store, which differ between machines', async () => {
-  const run = () => simulateWorkload({ workload: 'workflows', seed: 14, faults: [], nodes: 1, virtualSeconds: 2 })
+  const run = () => simulateWorkload({ workload: 'workflows', seed: 14, faults: [], nodes: 1, duration: '2s' })
   const once = await run()
   const { stackTraceLimit } = Error
   onTestFinished(() => void Object.assign(Error, { stackTraceLimit }))
@@ -41,7 +41,7 @@ test('a seed does not depend on the stack traces that its programs store, which 
 })
 
 test('after all data was deleted, the nodes of a cluster store no more than those of a new cluster', async () => {
-  const { failure } = await simulateWorkload({ workload: 'emptied', seed: 8, virtualSeconds: 6 })
+  const { failure } = await simulateWorkload({ workload: 'emptied', seed: 8, duration: '6s' })
   expect(resultOf('emptied', 8, failure)).toBe('all promises kept')
 })
 
@@ -63,7 +63,7 @@ describe('a workload reaches the states for which it exists', () => {
       const reached = new Set<RareState>()
       for (const seed of [12, 14, 17, 20, 21, 22]) {
         if (expected.every((state) => reached.has(state))) break
-        const { failure, coverage } = await simulateWorkload({ workload, seed, faults, virtualSeconds: 15 })
+        const { failure, coverage } = await simulateWorkload({ workload, seed, faults, duration: '15s' })
         expect(resultOf(workload, seed, failure)).toBe('all promises kept')
         for (const state of expected) if (coverage[state] > 0) reached.add(state)
       }

@@ -185,7 +185,7 @@ test('nodes in a new zone take the place of a zone that is gone for good', async
   await expectAll(writes, troupe)
 })
 
-test('with `takeOverAfterMs`, the other zones take over the replicas of a lost zone until it returns', async () => {
+test('with `takeOverAfter`, the other zones take over the replicas of a lost zone until it returns', async () => {
   // The nodes of this seed take over after 12 s.
   await begin('aabbcc', { seed: 9 })
   for (const node of nodesIn('c')) scene.cluster.crash(node)

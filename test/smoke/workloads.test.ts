@@ -27,20 +27,20 @@ describe.each(WORKLOADS.filter((name) => name !== 'workflows'))('the workload %s
   const [seeds, seconds] = COSTLY.includes(workload) ? [[5], 6] : [SEEDS, SECONDS]
 
   test.each(seeds)(`the workload ${workload} finds no broken promise under the faults of seed %i`, async (seed) => {
-    const { failure, history } = await simulateWorkload({ workload, seed, virtualSeconds: seconds, ...size })
+    const { failure, history } = await simulateWorkload({ workload, seed, duration: 1000 * seconds, ...size })
     expect(failure, `npm run sim -- --workload ${workload} --seed ${seed} --seconds ${seconds}`).toBeUndefined()
     expect(history.length).toBeGreaterThan(0)
   })
 })
 
 test('the workload platform finds no broken promise under the faults of seed 5', async () => {
-  const { failure, history } = await simulatePlatform({ seed: 5, virtualSeconds: 6 })
+  const { failure, history } = await simulatePlatform({ seed: 5, duration: '6s' })
   expect(failure, 'npm run sim -- --workload platform --seed 5 --seconds 6').toBeUndefined()
   expect(history.length).toBeGreaterThan(0)
 })
 
 test('a map is linearizable while nodes crash, join and leave, and run beside their copies', async () => {
-  const { failure, history } = await simulate({ seed: 1, faults: ['crash', 'resize', 'twin'], virtualSeconds: 20 })
+  const { failure, history } = await simulate({ seed: 1, faults: ['crash', 'resize', 'twin'], duration: '20s' })
   expect(failure).toBeUndefined()
   expect(history.operations.some(({ outcome }) => outcome === 'ok')).toBe(true)
 })
@@ -51,7 +51,7 @@ test.each([
   ['paxos', 2],
   ['paxos', 3],
 ] as const)('a map with %s is linearizable under the faults of seed %i', async (consensus, seed) => {
-  const { failure, history } = await simulate({ seed, consensus, virtualSeconds: 15 })
+  const { failure, history } = await simulate({ seed, consensus, duration: '15s' })
   expect(failure).toBeUndefined()
   expect(history.operations.some(({ outcome }) => outcome === 'ok')).toBe(true)
 })

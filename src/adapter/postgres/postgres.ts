@@ -3,7 +3,6 @@
 import type { ConnectionOptions } from 'node:tls'
 import { checkChoice, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
-import { eitherName } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Connection, ConnectOptions, Facets, Feature } from '../../contract/contract.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
@@ -68,8 +67,6 @@ export interface PostgresOptions {
   readonly codec?: 'json'
   /** How long a watch can be away and resume without a gap; default 1 hour. */
   readonly history?: { readonly retention?: Duration }
-  /** @deprecated Use `history.retention`. */
-  readonly historyMs?: Millis
   /**
    * `'os'` accepts a server with `fsync = off`, where a power failure may lose or damage data; default `'disk'`. Neon
    * does not need it.
@@ -127,15 +124,14 @@ const PREPARE_MS: Millis = 60_000
  * const troupe = await open({ driver: postgres('postgres://app@db.internal/shop', { password }) })
  */
 export function postgres(url: string, options: PostgresOptions = {}): PostgresDriver {
-  refuseUnknownOptions('postgres', options, OPTIONS, 'historyMs')
+  refuseUnknownOptions('postgres', options, OPTIONS)
   const { schema = 'troupe', connections = 10, history = {}, codec, password, tls } = options
   const { durability = 'disk', confirmReads = true } = options
   const address = addressOf(url, tls)
   checkSchema(schema)
   checkInteger('connections', connections, 2)
   refuseUnknownOptions('history', history, new Set(['retention']))
-  const retention = eitherName('history.retention', history.retention, 'historyMs', options.historyMs)
-  const historyMs = checkedDuration('history.retention', retention ?? HOUR_MS, 1000)
+  const historyMs = checkedDuration('history.retention', history.retention ?? HOUR_MS, 1000)
   checkChoice('codec', codec, ['json', undefined])
   checkChoice('durability', durability, ['disk', 'os'])
   checkChoice('confirmReads', confirmReads, [true, false])

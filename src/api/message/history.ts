@@ -2,8 +2,7 @@
 
 import { badArgument, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
-import { renamed } from '../../base/former-names.ts'
-import type { Millis, WallMillis } from '../../base/time.ts'
+import type { WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, NamedTopic } from '../../contract/contract.ts'
 import { explicit, OMITTED, omittedOf } from '../../contract/convention/retention.ts'
 import type { FailureRecord } from './failure-record.ts'
@@ -16,12 +15,6 @@ export interface HistoryLimits {
   readonly retention?: Duration
   /** The most bytes of all entries together. Default 64 MiB. */
   readonly maxBytes?: number
-  /** @deprecated Use `maxMessages`. */
-  readonly count?: number
-  /** @deprecated Use `retention`. */
-  readonly age?: Millis
-  /** @deprecated Use `maxBytes`. */
-  readonly bytes?: number
 }
 
 /** The option `history` with its defaults, as a definition has it. `age` is the retention in milliseconds. */
@@ -127,7 +120,6 @@ export interface QueueEventOptions {
 }
 
 const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['retention', 'maxMessages', 'maxBytes'])
-const FORMER_NAMES = { age: 'retention', count: 'maxMessages', bytes: 'maxBytes' }
 const MIB = 1024 * 1024
 /** One partition gives all records one order, so that one offset is a cursor. */
 const TOPIC = { partitions: 1, compact: false } as const
@@ -137,7 +129,7 @@ const EVENT_RULES = { ...TOPIC, keepMs: 3_600_000, keepBytes: 16 * MIB, keepCoun
 /** Checks the option `history` of a queue, and fills in its defaults. */
 export function historyLimitsOf(given: boolean | HistoryLimits): HistoryRules | false {
   if (given === false) return false
-  const limits = given === true ? {} : renamed(given, FORMER_NAMES)
+  const limits = given === true ? {} : given
   if (typeof limits !== 'object' || limits === null)
     throw badArgument('history', 'true, false or an object such as { maxMessages: 1000 }', given)
   refuseUnknownOptions('history', limits, LIMIT_OPTIONS)

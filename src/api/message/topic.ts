@@ -1,6 +1,5 @@
 import { badArgument, checkFlag, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
-import { eitherName } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type {
   CallOptions,
@@ -53,16 +52,7 @@ export interface TopicOptions {
    * How long records are kept, unless `maxRecords` or `maxBytes` is reached first. Without it, a record goes when it is
    * a week old and each group has committed it.
    */
-  readonly retention?:
-    | Duration
-    | {
-        /** @deprecated Give the duration as `retention` itself. */
-        readonly age?: Millis
-        /** @deprecated Use `maxBytes`. */
-        readonly bytes?: number
-        /** @deprecated Use `maxRecords`. */
-        readonly count?: number
-      }
+  readonly retention?: Duration
   /** The most records that each partition keeps. Default: no limit. */
   readonly maxRecords?: number
   /** The most bytes that each partition keeps. Default: no limit. */
@@ -90,7 +80,6 @@ const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'maxBytes',
   'compact',
 ])
-const FORMER_RETENTION: ReadonlySet<string> = new Set(['age', 'bytes', 'count'])
 const MOST_PARTITIONS = 1024
 
 /**
@@ -119,7 +108,7 @@ export function defineTopic(
   const { schema, placement, partitions = 8, compact = false } = options
   checkSchema(`topic '${name}'`, schema)
   checkFlag('compact', compact)
-  const { retention, maxRecords, maxBytes } = retentionOf(options)
+  const { retention, maxRecords, maxBytes } = options
   checkInteger('partitions', partitions, 1, MOST_PARTITIONS)
   const rules: TopicRules = {
     partitions,
@@ -148,24 +137,6 @@ export function topicPattern(pattern: string): TopicDefinition<unknown> {
     throw badArgument('pattern', rule, pattern)
   }
   return { ...defineTopic('-'), name: pattern }
-}
-
-/** Returns the limits of a topic under their current names. */
-export function retentionOf({ retention, maxRecords, maxBytes }: TopicOptions): {
-  readonly retention: Duration | undefined
-  readonly maxRecords: number | undefined
-  readonly maxBytes: number | undefined
-} {
-  if (typeof retention !== 'object') return { retention, maxRecords, maxBytes }
-  if (retention === null || Object.keys(retention).some((name) => !FORMER_RETENTION.has(name)))
-    throw badArgument('retention', "a duration such as '7d'", retention, {
-      remedy: 'put `maxRecords` and `maxBytes` beside it',
-    })
-  return {
-    retention: retention.age,
-    maxRecords: eitherName('maxRecords', maxRecords, 'retention.count', retention.count),
-    maxBytes: eitherName('maxBytes', maxBytes, 'retention.bytes', retention.bytes),
-  }
 }
 
 function keepOf(retention: Duration): Millis {
@@ -257,8 +228,6 @@ export interface TopicSubscribeOptions {
   readonly autoCommit?: boolean
   /** How long the group keeps its offsets while it has no members. Default: until it is deleted. */
   readonly retention?: Duration
-  /** @deprecated Use `retention`. */
-  readonly expires?: Millis
   /**
    * Skips each record that does not fit the schema, or for which the schema itself has failed for 30 s. If this
    * function throws or rejects, the loop ends with that error. Without it, a group stops before such a record, and only

@@ -2,7 +2,6 @@
 
 import { badArgument, checkChoice, invalidArgument, unknownName } from '../../base/argument.ts'
 import { millisOf } from '../../base/duration.ts'
-import { renamed } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
 
 export interface BackupSettings {
@@ -110,7 +109,7 @@ function targetOf(place: string, name: string): string {
 
 function checkNames(query: URLSearchParams, target: string, name: string): void {
   for (const [parameter, value] of query) {
-    if (!PARAMETERS.includes(parameter) && parameter !== 'keep')
+    if (!PARAMETERS.includes(parameter))
       throw invalidArgument(unknownName(`${name} has no parameter`, parameter, PARAMETERS))
     if (value === '') throw invalidArgument(`\`${parameter}\` in ${name} is empty: give it a value, or leave it out`)
     if (parameter !== 'recipient' && query.getAll(parameter).length > 1)
@@ -122,8 +121,7 @@ function checkNames(query: URLSearchParams, target: string, name: string): void 
 
 /** Turns a duration into a number of backups, so that no clock decides which of them are deleted. */
 function countOf(query: URLSearchParams, everyMs: Millis, part: (parameter: string) => string): number | undefined {
-  const keep = DIGITS.test(query.get('keep') ?? '') ? 'maxBackups' : 'retention'
-  const { retention, maxBackups } = renamed(Object.fromEntries(query), { keep })
+  const { retention, maxBackups } = Object.fromEntries(query)
   if (
     maxBackups !== undefined &&
     !(DIGITS.test(maxBackups) && Number(maxBackups) >= 1 && Number(maxBackups) <= MOST_KEPT)

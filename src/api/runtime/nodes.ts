@@ -3,7 +3,6 @@
 import { badArgument, checkChoice, checkInteger } from '../../base/argument.ts'
 import { checkedWholeDuration, type Duration } from '../../base/duration.ts'
 import { isTroupeError } from '../../base/error.ts'
-import { renamed } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { LOG_LEVELS, type LogEvent, type LogLevel } from '../../telemetry/log/event.ts'
@@ -20,8 +19,6 @@ const MOST_EVENTS = 2_000
 export interface NodesOptions extends CallOptions<Duration> {
   /** For how long the nodes count the calls of each key, to find the busiest ones. Default 0: not at all. */
   readonly sample?: Duration
-  /** @deprecated Use `sample`. */
-  readonly sampleMs?: Millis
 }
 
 /** The report of a node about itself. */
@@ -67,11 +64,7 @@ const NODES_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'sample'])
 const EVENTS_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'level', 'module', 'after', 'limit'])
 
 export async function askNodes(parts: MemberParts, options: NodesOptions): Promise<readonly NodeReport[]> {
-  const { sample = 0, ...call } = checkedCall(
-    'troupe.cluster.nodes',
-    renamed(options, { sampleMs: 'sample' }),
-    NODES_OPTIONS,
-  )
+  const { sample = 0, ...call } = checkedCall('troupe.cluster.nodes', options, NODES_OPTIONS)
   const sampleMs = checkedWholeDuration('sample', sample, 0, LONGEST_SAMPLE_MS)
   const reports = new Map<string, NodeReport>()
   const sent = new Map<string, WallMillis>()

@@ -24,7 +24,6 @@ import {
   integer,
   levels,
   logger,
-  MEMORY_MB,
   memory,
   names,
   namespace,
@@ -69,8 +68,8 @@ export interface OptionValues extends Defaults {
   readonly copies: number
   readonly takeOverAfter: Millis
   readonly backup: BackupSettings
+  /** In MB. */
   readonly memory: number
-  readonly memoryMb: number
   /** The address of the HTTP server. Without it, this process has none. */
   readonly http: Address
   readonly otlp: string
@@ -135,14 +134,6 @@ export const DEFAULTS: Defaults = {
 }
 
 export type OptionName = keyof OptionValues
-
-/** The former names of options. Their variables and flags keep working too. */
-export const FORMER_NAMES: Readonly<Record<string, OptionName>> = {
-  waitForClusterMs: 'waitForCluster',
-  takeOverAfterMs: 'takeOverAfter',
-  electionTimeoutMs: 'electionTimeout',
-  heartbeatMs: 'heartbeatInterval',
-}
 
 export interface Option<Value> {
   /**
@@ -458,16 +449,6 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
       'How much memory the process of the node may use, such as `512 MB` or `4 GB`. Near this limit, a node with a `dataDir` moves maps, waiting messages and records to its disk, and reads them from there. About 50 bytes for each key always stay in memory, and count towards the limit. Writes wait while the node makes room. If it finds none, they fail with `OVERLOADED`; reads and deletions still work.',
     cost: 'Lower: more room for other processes, and more reads from the disk. Below 256 MB, the process itself takes nearly all of it under load. Set it to the same value on all nodes, because each keeps a copy of all data.',
     read: memory,
-  },
-  memoryMb: {
-    kind: 'number',
-    type: 'integer, 128 to 16777216',
-    unit: 'MB',
-    default: 'that of `memory`',
-    variable: 'TROUPE_MEMORY_MB',
-    meaning: 'The same as `memory`, as a number.',
-    cost: 'If both are set, `memory` takes precedence.',
-    read: integer(...MEMORY_MB),
   },
   backup: {
     kind: 'text',

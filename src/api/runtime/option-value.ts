@@ -70,7 +70,7 @@ export function duration(least: Duration, most: Duration): Reader<Millis> {
 }
 
 /** The least and the most memory of a node, in MB. */
-export const MEMORY_MB: readonly [least: number, most: number] = [128, 16_777_216]
+const MEMORY_MB: readonly [least: number, most: number] = [128, 16_777_216]
 
 /** Reads an amount of memory. Returns it in MB. */
 export function memory(raw: unknown, name: string): number {

@@ -3,9 +3,7 @@
 import { badArgument, defined, invalidArgument, refuseUnknownOptions, unknownName } from '../../base/argument.ts'
 import type { Duration } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
-import { eitherName, renamed } from '../../base/former-names.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
-import type { Millis } from '../../base/time.ts'
 import type { Driver, FacetDriver } from '../../contract/contract.ts'
 import { type Drivers, withRest } from '../../contract/middleware/drivers.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
@@ -18,7 +16,6 @@ import {
   type Defaults,
   type Durability,
   type EngineMode,
-  FORMER_NAMES,
   type LogFormat,
   OPTIONS,
   type OptionName,
@@ -58,8 +55,6 @@ export interface OpenOptions extends LogOptions {
    * also waits while `troupe migrate` fills the engine. Default 0: `open` does not wait.
    */
   readonly waitForCluster?: Duration
-  /** @deprecated Use `waitForCluster`. */
-  readonly waitForClusterMs?: Millis
   /**
    * The name of the node, 1 to 64 characters of `A–Z a–z 0–9 . _ -`. Default: a random name, which is kept in
    * `dataDir`.
@@ -120,8 +115,6 @@ export interface OpenOptions extends LogOptions {
    * `roles`; otherwise five minutes after an orderly stop, and for ever after a crash.
    */
   readonly takeOverAfter?: Duration
-  /** @deprecated Use `takeOverAfter`. */
-  readonly takeOverAfterMs?: Millis
   /**
    * Whether a member that returns with an empty data directory joins again by itself, or only after `troupe replace`.
    * Default `'manual'`.
@@ -143,22 +136,13 @@ export interface OpenOptions extends LogOptions {
   readonly engine?: EngineMode
   /** How long a follower hears nothing from its leader before it starts an election. Default `'1s'`. */
   readonly electionTimeout?: Duration
-  /** @deprecated Use `electionTimeout`. */
-  readonly electionTimeoutMs?: Millis
   /** How often a leader repeats unconfirmed messages. Default `'50ms'`. */
   readonly heartbeatInterval?: Duration
-  /** @deprecated Use `heartbeatInterval`. */
-  readonly heartbeatMs?: Millis
   /**
    * How much memory the process of the node may use, such as `'512 MB'`. Beyond that, maps and waiting messages are on
    * its disk. Default: the container's limit, otherwise the memory of the machine.
    */
   readonly memory?: string
-  /**
-   * The same as `memory`, in MB. Default: the container's limit, otherwise the memory of the
-   * machine.
-   */
-  readonly memoryMb?: number
   /**
    * The folder or S3 address to which the cluster backs itself up, such as `'s3://bucket/shop?every=1h&retention=7d'`. Further
    * parameters are `restore`, `key`, `recipient`, `endpoint`, `region`, `addressing` and `credentials`.
@@ -215,8 +199,6 @@ export interface DriverOptions<Given extends FacetDriver = FacetDriver> extends 
   readonly driver: Given
   /** How long `open` waits while `troupe migrate` fills the engine. It may be `Infinity`. Default 0. */
   readonly waitForCluster?: Duration
-  /** @deprecated Use `waitForCluster`. */
-  readonly waitForClusterMs?: Millis
   /** The namespace of this application. */
   readonly namespace?: string
   /** The entities that this process runs. */
@@ -245,11 +227,9 @@ export interface DriversOptions<Given extends Drivers = Drivers, Rest = FacetDri
   readonly namespace?: string
 }
 
-/** All options after parsing: complete, checked and consistent. `memory` has become `memoryMb`. */
+/** All options after parsing: complete, checked and consistent. */
 export type Settings = {
-  readonly [Name in Exclude<OptionName, 'memory'>]:
-    | OptionValues[Name]
-    | (Name extends keyof Defaults ? never : undefined)
+  readonly [Name in OptionName]: OptionValues[Name] | (Name extends keyof Defaults ? never : undefined)
 } & {
   /** False: the Troupe has only what `driver` or `drivers` name. */
   readonly hasEngine: boolean
@@ -262,12 +242,6 @@ export type Environment = Readonly<Record<string, string | undefined>>
 const NAMES = Object.keys(OPTIONS) as readonly OptionName[]
 const KNOWN: ReadonlySet<string> = new Set(NAMES)
 const VARIABLE_PREFIX = 'TROUPE_'
-const FORMER_VARIABLES: ReadonlyMap<string, OptionName> = new Map(
-  Object.entries(FORMER_NAMES).map(([former, name]) => [
-    VARIABLE_PREFIX + former.replace(/[A-Z]/g, '_$&').toUpperCase(),
-    name,
-  ]),
-)
 /**
  * Matches variables of Kubernetes, which sets some for each service in every pod. Those of a service named `troupe` or
  * `troupe-…` have our prefix, and are ignored.
@@ -326,9 +300,8 @@ export function parseOptions(
   options: OpenOptions | DriverOptions | DriversOptions = {},
   environment: Environment = {},
 ): Settings {
-  const current = renamed(options, FORMER_NAMES)
-  refuseUnknownOptions('open', current, KNOWN)
-  const given = readOptions(current)
+  refuseUnknownOptions('open', options, KNOWN)
+  const given = readOptions(options)
   if (given.driver !== undefined) refuseBeside('driver', given, DRIVER_OPTIONS)
   if ((given.driver ?? given.drivers) !== undefined && !startsEngine(given)) return withoutEngine(given, environment)
   const complete = { ...ofTheSameRole(readEnvironment(withoutAddress(environment, given)), given), ...given }
@@ -396,10 +369,10 @@ function readOptions(options: Readonly<Partial<Record<OptionName, unknown>>>): G
  */
 function readEnvironment(environment: Environment): Given {
   const byVariable = new Map(NAMES.map((name) => [OPTIONS[name].variable, name]))
-  const values = new Map<string | undefined, unknown>()
+  const given: Record<string, unknown> = {}
   for (const [variable, text] of Object.entries(environment)) {
     if (!variable.startsWith(VARIABLE_PREFIX) || text === undefined || text === '') continue
-    const name = byVariable.get(variable) ?? FORMER_VARIABLES.get(variable)
+    const name = byVariable.get(variable)
     if (name === undefined && isOfService(variable, text)) continue
     if (name === undefined) {
       const known = [...byVariable.keys()].filter((candidate) => candidate !== undefined)
@@ -410,11 +383,8 @@ function readEnvironment(environment: Environment): Given {
     // A secret may end with blanks.
     const trimmed = name === 'secret' ? text : text.trim()
     if (trimmed.includes('\ufffd')) throw badArgument(variable, 'a text in UTF-8', trimmed)
-    if (trimmed !== '') values.set(variable, read(parsedAs(kind, trimmed), variable))
+    if (trimmed !== '') given[name] = read(parsedAs(kind, trimmed), variable)
   }
-  const given = Object.fromEntries(NAMES.map((name) => [name, values.get(OPTIONS[name].variable)]))
-  for (const [former, name] of FORMER_VARIABLES)
-    given[name] = eitherName(OPTIONS[name].variable ?? name, given[name], former, values.get(former))
   return defined(given)
 }
 
@@ -435,11 +405,11 @@ function settle(given: Given): Settings {
     ...(given.roles === 'automatic' && (given.join ?? []).length > 0 && { founders: 3 }),
     ...(given.dataDir === undefined && { durability: 'memory' }),
   }
-  const { memory, ...values } = Object.fromEntries(NAMES.map((name) => [name, given[name] ?? defaults[name]]))
+  const values = Object.fromEntries(NAMES.map((name) => [name, given[name] ?? defaults[name]]))
   const { driver, drivers } = given
   const combined = driver && drivers && { driver: undefined, drivers: withRest(drivers, driver) }
   const facts = { hasEngine: driver === undefined, choosesMemory: given.durability === 'memory' }
-  return { ...values, ...combined, memoryMb: memory ?? given.memoryMb, ...facts } as Settings
+  return { ...values, ...combined, ...facts } as Settings
 }
 
 /** Whether the code sets an option of Troupe's own engine. Those of the server count unless `driver` is set. */

@@ -111,8 +111,6 @@ export interface RecordBatch {
   readonly lag: { readonly records: number; readonly ms: Millis }
   /** Aborts with `LEASE_LOST` when another member takes over the partition. */
   readonly lost: AbortSignal
-  /** @deprecated Troupe does not call this function: omit it. */
-  readonly hadOutage?: (() => boolean) | undefined
   /**
    * Marks this batch and all earlier ones as done. Rejects with `FENCED` when another member has taken over the
    * partition. Does nothing without a group.

@@ -1,6 +1,6 @@
 /** The options of the adapter for Socket.IO. */
 
-import { defineTopic, retentionOf, type TopicOptions, type TroupeTopic } from '../../api/message/topic.ts'
+import { defineTopic, type TopicOptions, type TroupeTopic } from '../../api/message/topic.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { badArgument, checkFunction, defined, refuseUnknownOptions } from '../../base/argument.ts'
 import { checkedWholeDuration, type Duration } from '../../base/duration.ts'
@@ -13,7 +13,7 @@ export interface AdapterOptions {
   /** The name of the topic, and of the map of sessions. Servers with one name share their rooms. Default `'socket.io'`. */
   readonly name?: string
   /** How far a process may fall behind, and how much a new one can recover. Default 15 minutes. */
-  readonly retention?: TopicOptions['retention']
+  readonly retention?: Duration
   /** The most records that the topic keeps. Default: no limit. */
   readonly maxRecords?: number
   /** The most bytes that the topic keeps. Default 64 MiB. */
@@ -49,7 +49,7 @@ export function settingsOf(troupe: Troupe, options: AdapterOptions): Settings {
   if (typeof troupe?.topic !== 'function') throw badArgument('troupe', 'the result of `await open()`', troupe)
   refuseUnknownOptions('createAdapter', options, OPTIONS)
   const warn = warnerOf('troupe/socket.io')
-  const { name = 'socket.io', onError = warn } = options
+  const { name = 'socket.io', onError = warn, retention, maxRecords, maxBytes } = options
   const heartbeatInterval = checkedWholeDuration(
     'heartbeatInterval',
     options.heartbeatInterval ?? '1s',
@@ -68,7 +68,7 @@ export function settingsOf(troupe: Troupe, options: AdapterOptions): Settings {
     partitions: 1,
     retention: '15m',
     maxBytes: 64 * 2 ** 20,
-    ...defined(retentionOf(options as TopicOptions)),
+    ...defined({ retention, maxRecords, maxBytes }),
   }
   const report = (error: unknown): void => void Promise.resolve(error).then(onError).catch(warn)
   return { troupe, topic: troupe.topic(defineTopic<Parcel>(name, rules)), heartbeatInterval, heartbeatTimeout, report }

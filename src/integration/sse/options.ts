@@ -4,7 +4,6 @@ import type { FollowedMap, FollowedTopic } from '../../api/message/follow.ts'
 import type { TopicRecord } from '../../api/message/topic.ts'
 import { badArgument, checkChoice, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { checkedWholeDuration, type Duration } from '../../base/duration.ts'
-import { renamed } from '../../base/former-names.ts'
 import { LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
 import type { KeyRange } from '../../contract/contract.ts'
 
@@ -42,8 +41,6 @@ export interface EventOptions<Source extends Followable = Followable> {
   readonly toEvent?: (item: ItemOf<Source>) => ServerEvent | undefined | Promise<ServerEvent | undefined>
   /** The time between two comments that keep proxies from closing the connection. Default `'15s'`. */
   readonly heartbeatInterval?: Duration
-  /** @deprecated Use `heartbeatInterval`. */
-  readonly heartbeat?: Millis
   /** The time that a client waits before it connects again. Default `'1s'`. */
   readonly retry?: Duration
   /** Ends the stream when it aborts. */
@@ -66,8 +63,8 @@ export function checkStream(source: Followable, options: EventOptions): void {
       remedy: 'pass `troupe.topic(definition)` or `troupe.map(definition)`',
     })
   }
-  if (isTopic(source)) refuseUnknownOptions('the stream of a topic', options, TOPIC_OPTIONS, 'heartbeat')
-  else refuseUnknownOptions('the stream of a map', options, MAP_OPTIONS, 'heartbeat')
+  if (isTopic(source)) refuseUnknownOptions('the stream of a topic', options, TOPIC_OPTIONS)
+  else refuseUnknownOptions('the stream of a map', options, MAP_OPTIONS)
   const { from, signal } = options
   if (from !== undefined) checkChoice('from', from, ['earliest', 'latest'])
   timesOf(options)
@@ -81,7 +78,7 @@ export function checkStream(source: Followable, options: EventOptions): void {
 export function timesOf(
   options: Pick<EventOptions<never>, 'heartbeatInterval' | 'retry'>,
 ): Readonly<Record<'heartbeatMs' | 'retryMs', Millis>> {
-  const { heartbeatInterval = '15s', retry = '1s' } = renamed(options, { heartbeat: 'heartbeatInterval' })
+  const { heartbeatInterval = '15s', retry = '1s' } = options
   return {
     heartbeatMs: checkedWholeDuration('heartbeatInterval', heartbeatInterval, 1, LONGEST_TIMER_MS),
     retryMs: checkedWholeDuration('retry', retry, 0, LONGEST_TIMER_MS),

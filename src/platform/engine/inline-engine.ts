@@ -115,7 +115,7 @@ export async function startInlineEngine(
       ...settings,
       cluster,
       ownsProcess,
-      cacheScale: cacheScale(settings.memoryMb),
+      cacheScale: cacheScale(settings.memory),
       pieceUsed: () => reclaimer?.expectPieces(),
       notice: (message, code) => warn('disk', code, message),
     })
@@ -131,9 +131,9 @@ export async function startInlineEngine(
   }
 }
 
-async function loadBackups({ backup, dataDir, memoryMb }: EngineSettings, log: Log): Promise<NodeBackups | undefined> {
+async function loadBackups({ backup, dataDir, memory }: EngineSettings, log: Log): Promise<NodeBackups | undefined> {
   if (backup === undefined) return undefined
-  const memoryBytes = memoryLimit(memoryMb && memoryMb * 2 ** 20)
+  const memoryBytes = memoryLimit(memory && memory * 2 ** 20)
   const backups = new (await import('../backup/node-backups.ts')).NodeBackups({ ...backup, memoryBytes }, dataDir, log)
   await backups.load()
   return backups
@@ -187,7 +187,7 @@ export class InlineEngine implements Engine {
     const measuredNetwork = new MeteredNetwork(network, meters, clock)
     const splitNetwork = new SplitNetwork(measuredNetwork, { clock, scheduler })
     const engineMeters = new EngineMeters(meters, events.limits)
-    this.#memory = new MemoryGuard(settings.memoryMb === undefined ? undefined : settings.memoryMb * 2 ** 20)
+    this.#memory = new MemoryGuard(settings.memory === undefined ? undefined : settings.memory * 2 ** 20)
     const answer = nodeAnswers({
       ...identity,
       dataDir: settings.dataDir,
@@ -351,7 +351,7 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     hashSecret: randomSecret(),
     timing: { ...DEFAULT_TIMING, electionTimeoutMs: electionTimeout, heartbeatMs: heartbeatInterval },
     limits: DEFAULT_LIMITS,
-    machine: { ...MACHINE_LIMITS, changeBytes: MACHINE_LIMITS.changeBytes * cacheScale(settings.memoryMb) },
+    machine: { ...MACHINE_LIMITS, changeBytes: MACHINE_LIMITS.changeBytes * cacheScale(settings.memory) },
     compaction: durability === 'memory' ? MEMORY_COMPACTION : DEFAULT_COMPACTION,
   }
 }

@@ -27,7 +27,7 @@ const YOUNG_MB = 48
 export async function startThreadedEngine(settings: EngineSettings, log: Log): Promise<Engine> {
   const meters = allocateMeters()
   const workerData: EngineSettings = { ...settings, meters }
-  const youngMb = Math.ceil(YOUNG_MB * cacheScale(settings.memoryMb))
+  const youngMb = Math.ceil(YOUNG_MB * cacheScale(settings.memory))
   const resourceLimits = youngMb < YOUNG_MB ? { maxYoungGenerationSizeMb: youngMb } : {}
   const worker = startOwnThread(await engineEntry(), { workerData, resourceLimits, name: 'troupe engine' })
   return new Promise((resolve, reject) => {

@@ -79,15 +79,10 @@ class Probe {
         const undo = options?.undo
         const undone = typeof undo === 'function' && {
           undo: (result: never, context: UndoContext) =>
-            this.#attempt(
-              callKey('undo', count, name),
-              context,
-              (own) => undo(result, own),
-              options?.attemptTimeout ?? options?.timeout,
-            ),
+            this.#attempt(callKey('undo', count, name), context, (own) => undo(result, own), options?.attemptTimeout),
         }
         const attempt = (context: StepContext) =>
-          this.#attempt(callKey('step', count, name), context, work, options?.attemptTimeout ?? options?.timeout)
+          this.#attempt(callKey('step', count, name), context, work, options?.attemptTimeout)
         return run.step(name, typeof work === 'function' ? attempt : work, undone ? { ...options, ...undone } : options)
       },
       child: this.#naming(run.child),

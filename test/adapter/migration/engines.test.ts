@@ -266,7 +266,7 @@ describe.skipIf(Postgres.programs() === undefined)(
         expect(await migrate(source.url, target.url, '--prepare')).toEqual([0, having('prepared')])
         await before.map(users).set('added', 4)
         let isOpen = false
-        const opening = target.open({ waitForClusterMs: 600_000 }).finally(() => {
+        const opening = target.open({ waitForCluster: 600_000 }).finally(() => {
           isOpen = true
         })
         expect([await migrate(source.url, target.url, '--check'), isOpen]).toEqual([[0, having('keys: 4')], false])

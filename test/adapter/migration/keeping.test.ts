@@ -108,7 +108,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     await driver.topics.publish({ name: 'news', rules: TOPIC_RULES }, content, LONG_TIMEOUT)
     const plain = troupe.topic(defineTopic('plain'))
     await plain.publish(1, LONG_TIMEOUT)
-    for await (const batch of plain.subscribe({ group: 'yearly', from: 'earliest', expires: 400 * DAY })) {
+    for await (const batch of plain.subscribe({ group: 'yearly', from: 'earliest', retention: 400 * DAY })) {
       await batch.commit()
       break
     }

@@ -16,7 +16,7 @@ export const LONG_TIMEOUT = { timeout: 120_000 }
 export interface Engine {
   readonly url: string
   /** Opens a program, which ends with the test. */
-  open(options?: Pick<OpenOptions, 'entities' | 'workflows' | 'namespace' | 'waitForClusterMs'>): Promise<Troupe>
+  open(options?: Pick<OpenOptions, 'entities' | 'workflows' | 'namespace' | 'waitForCluster'>): Promise<Troupe>
 }
 
 export type Kind = 'troupe' | 'postgres'
@@ -49,7 +49,7 @@ export async function engineOf(kind: Kind, server: Postgres, shards = 4): Promis
     }
   }
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
-  closedLater(await open({ listen: address, shards, waitForClusterMs: LONG_TIMEOUT.timeout }))
+  closedLater(await open({ listen: address, shards, waitForCluster: LONG_TIMEOUT.timeout }))
   return {
     url: `troupe://${address}`,
     open: async (options) => closedLater(await open({ ...options, connect: [address] })),

@@ -65,7 +65,7 @@ describe.skipIf(Postgres.programs() === undefined)('the example for all engines 
       const address = `127.0.0.1:${(await freePorts(1))[0]}`
       const node = new OsProcess(process.execPath, [main, 'start', '--listen', address, '--data-dir', directory])
       const url = await database('shop')
-      const own = closedLater(await open({ connect: [address], waitForClusterMs: LONG_TIMEOUT.timeout }))
+      const own = closedLater(await open({ connect: [address], waitForCluster: LONG_TIMEOUT.timeout }))
       await fill(own)
       const places = [
         {

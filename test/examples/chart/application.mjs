@@ -3,7 +3,7 @@
 import { createServer } from 'node:http'
 import { defineMap, handleSignals, open } from 'troupe'
 
-const troupe = await open({ waitForClusterMs: Number.POSITIVE_INFINITY })
+const troupe = await open({ waitForCluster: Number.POSITIVE_INFINITY })
 const orders = troupe.map(defineMap('orders'))
 const longTimeout = { timeout: 120_000 }
 

@@ -43,14 +43,14 @@ export function definitionOf(stage: Stage, spec: ProcessSpec): Spawnable | Proce
       return defineSupervisor(spec.id, {
         strategy: dashed(spec.strategy ?? 'one_for_one') as Strategy,
         intensity: spec.intensity ?? 3,
-        periodMs: 1000 * (spec.period ?? 5),
+        period: 1000 * (spec.period ?? 5),
         autoShutdown: dashed(spec.auto_shutdown ?? 'never') as AutoShutdown,
         children: (spec.children ?? []).map((child) => childOf(stage, child)),
       })
     case 'dynamic':
       return defineDynamicSupervisor(spec.id, {
         intensity: spec.intensity ?? 3,
-        periodMs: 1000 * (spec.period ?? 5),
+        period: 1000 * (spec.period ?? 5),
         ...(spec.max_children === undefined ? {} : { maxChildren: spec.max_children }),
       })
     default:

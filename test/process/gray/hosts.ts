@@ -53,7 +53,7 @@ export class Hosts {
 
   start(node: string): OsProcess {
     const place = { node, dataDir: join(this.#directory, node), listen: `${this.addressOf(node)}:${PORT}` }
-    const cluster = { advertise: this.#advertised(node), join: this.#join, secret: SECRET, waitForClusterMs: 60_000 }
+    const cluster = { advertise: this.#advertised(node), join: this.#join, secret: SECRET, waitForCluster: 60_000 }
     const words = [fileOf('replica.mjs'), JSON.stringify({ ...place, ...cluster }), `${this.#options.writers ?? 0}`]
     const preload = {
       ...this.disks.environmentOf(node),

@@ -32,7 +32,7 @@ async function sceneOf(stage: Stage, { size, place, durability }: Setup): Promis
   const volume = await Volume.on(stage, 4 * size)
   const environment = {
     SYNC_PLACE: place,
-    TROUPE_MEMORY_MB: '256',
+    TROUPE_MEMORY: '256 MB',
     ...(durability && { TROUPE_DURABILITY: durability }),
   }
   const parent = volume.directory

@@ -95,7 +95,7 @@ test('a backup replaces an older file, and a new node restores it', async () => 
 })
 
 test('a node writes backups to a folder, and deletes the old ones', async () => {
-  const node = await startNode('data', { TROUPE_BACKUP: `${folder}?every=1s&keep=1` })
+  const node = await startNode('data', { TROUPE_BACKUP: `${folder}?every=1s&maxBackups=1` })
   await outputOf(['map', 'set', 'users', 'ann', 'Ann', ...LONG_TIMEOUT], node)
   const backups = (): string[] => readdirSync(folder).filter((name) => name.endsWith('.backup'))
   await until(() => backups().length > 0)

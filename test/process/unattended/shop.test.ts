@@ -104,7 +104,7 @@ test(
     if (!HAS_S3 || !canMount()) throw new Error(`this campaign needs ${NEEDS}`)
     const s3 = await startS3()
     stage.afterwards(() => s3.close())
-    const TROUPE_BACKUP = `${s3.address('shop')}&every=${BACKUP_EVERY_MS / 1000}s&keep=3&restore=automatic`
+    const TROUPE_BACKUP = `${s3.address('shop')}&every=${BACKUP_EVERY_MS / 1000}s&maxBackups=3&restore=automatic`
     const platform = await Platform.on(stage, { ...SETTINGS, ...s3.environment, TROUPE_BACKUP })
     const random = new SeededRandom(Number(optionOf('seed') ?? 1))
     const customers = new Customers(platform, random.fork())

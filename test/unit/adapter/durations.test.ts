@@ -19,7 +19,6 @@ test.each(
   expect(() => make('999ms')).toThrow(`\`${name}\` must be`)
 })
 
-test('`historyMs` is the former name of `history.retention`', () => {
-  expect(() => postgres(DATABASE, { historyMs: 1000, history: { retention: '1s' } })).not.toThrow()
-  expect(() => postgres(DATABASE, { historyMs: 2000, history: { retention: '1s' } })).toThrow('must not differ')
+test('the driver for PostgreSQL refuses an unknown option', () => {
+  expect(() => postgres(DATABASE, { historyMs: 1000 } as never)).toThrow("has no option 'historyMs'")
 })

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { checkedDuration, millisOf } from '../../../src/base/duration.ts'
-import { renamed } from '../../../src/base/former-names.ts'
 
 test.each(
   Object.entries({
@@ -24,11 +23,3 @@ test.each(['', '5', '5 s', '5S', '-5s', '1w', '5sec', '1h30', '1e3s', '2h', null
     )
   },
 )
-
-test('an option may have both its names only with the same value', () => {
-  const names = { keep: 'retention' }
-  expect(renamed(Object.freeze({ keep: 60_000, retention: '1m' }), names)).toStrictEqual({ retention: '1m' })
-  expect(() => renamed({ keep: 5, retention: '1m' }, names)).toThrow(
-    "`retention` and its former name `keep` must not differ, got '1m' and 5: remove `keep`",
-  )
-})

@@ -1,6 +1,5 @@
 import { checkChoice, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Duration } from '../../../base/duration.ts'
-import type { Millis } from '../../../base/time.ts'
 import { ours } from '../../../call/caller-stack.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Spawnable } from '../process/definition.ts'
@@ -23,8 +22,6 @@ export interface SupervisorOptions {
   readonly intensity?: number
   /** The period in which restarts are counted. Default `'5s'`. */
   readonly period?: Duration
-  /** @deprecated Use `period`. */
-  readonly periodMs?: Millis
   /** When the end of significant children ends the supervisor. Default `'never'`. */
   readonly autoShutdown?: AutoShutdown
   /**
@@ -99,7 +96,7 @@ async function answer<Result>(self: ActorSelf<Supervisor>, run: () => Result): P
 }
 
 function supervisorRules(options: SupervisorOptions): SupervisorRules {
-  refuseUnknownOptions('defineSupervisor', options, OPTIONS, 'periodMs')
+  refuseUnknownOptions('defineSupervisor', options, OPTIONS)
   const { children = [], strategy = 'one-for-one', autoShutdown = 'never' } = options
   checkChoice('strategy', strategy, STRATEGIES)
   checkChoice('autoShutdown', autoShutdown, AUTO_SHUTDOWNS)

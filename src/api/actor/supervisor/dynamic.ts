@@ -24,8 +24,6 @@ export interface DynamicSupervisorOptions {
   readonly intensity?: number
   /** The period in which restarts are counted. Default `'5s'`. */
   readonly period?: Duration
-  /** @deprecated Use `period`. */
-  readonly periodMs?: Millis
   /** How many children the supervisor may have at once. Default: no limit. */
   readonly maxChildren?: number
   /**
@@ -64,7 +62,7 @@ export function defineDynamicSupervisor(
   name: string,
   options: DynamicSupervisorOptions = {},
 ): DynamicSupervisorDefinition {
-  refuseUnknownOptions('defineDynamicSupervisor', options, OPTIONS, 'periodMs')
+  refuseUnknownOptions('defineDynamicSupervisor', options, OPTIONS)
   const { maxChildren = Number.POSITIVE_INFINITY } = options
   const rules = restartRules(options)
   checkIntegerOrInfinity('maxChildren', maxChildren, 0)

@@ -3,7 +3,6 @@
 import { checkFunction, checkInteger } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { renamed } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import { describeReason, type ExitReason } from '../process/exit-reason.ts'
@@ -22,8 +21,10 @@ export interface RestartRules {
 }
 
 /** Checks these options of a supervisor, and completes them. */
-export function restartRules(options: Partial<RestartRules> & { readonly period?: Duration }): RestartRules {
-  const { intensity = 3, period = '5s', backOff = () => 0 } = renamed(options, { periodMs: 'period' })
+export function restartRules(
+  options: Partial<Omit<RestartRules, 'periodMs'>> & { readonly period?: Duration },
+): RestartRules {
+  const { intensity = 3, period = '5s', backOff = () => 0 } = options
   checkInteger('intensity', intensity, 0)
   const periodMs = checkedDuration('period', period, 1)
   checkFunction('backOff', backOff)

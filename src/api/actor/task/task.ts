@@ -2,7 +2,6 @@
 
 import { checkFunction, refuseUnknownOptions } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
-import { renamed } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Spawnable } from '../process/definition.ts'
 import { defineActor } from '../server/definition.ts'
@@ -47,16 +46,11 @@ const KEEP_MS: Millis = 60_000
 export function defineTask<Result, Input = undefined>(
   name: string,
   run: (self: ActorSelf, input: Input) => Result | Promise<Result>,
-  options: {
-    readonly retention?: Duration
-    /** @deprecated Use `retention`. */
-    readonly keepMs?: Millis
-  } = {},
+  options: { readonly retention?: Duration } = {},
 ): TaskDefinition<Result, Input> {
   checkFunction('run', run)
-  const current = renamed(options, { keepMs: 'retention' })
-  refuseUnknownOptions('defineTask', current, OPTIONS)
-  const { retention = KEEP_MS } = current
+  refuseUnknownOptions('defineTask', options, OPTIONS)
+  const { retention = KEEP_MS } = options
   const keepMs = checkedDuration('retention', retention)
   const definition = defineActor(name, {
     state: (input: Input, self: ActorSelf<TaskState>): TaskState => {

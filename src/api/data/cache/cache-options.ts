@@ -2,7 +2,6 @@
 
 import { badArgument, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
 import { checkedWholeDuration, type Duration } from '../../../base/duration.ts'
-import { renamed } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 
 /** The limits of the cache that each program keeps of a map. */
@@ -16,8 +15,6 @@ export interface CacheOptions {
    * call. From 10 ms to an hour. Default 1 second.
    */
   readonly maxStaleness?: Duration
-  /** @deprecated Use `maxStaleness`. */
-  readonly maxStalenessMs?: Millis
 }
 
 /** The option `cache` with its defaults, as a definition has it. */
@@ -36,9 +33,8 @@ export function cacheOf(cache: boolean | CacheOptions | undefined): { readonly c
   if (cache === true) return { cache: { ...DEFAULTS } }
   if (typeof cache !== 'object' || cache === null || Array.isArray(cache))
     throw badArgument('cache', 'true, false, or { keys, bytes, maxStaleness }', cache)
-  const options: CacheOptions = renamed(cache, { maxStalenessMs: 'maxStaleness' })
-  refuseUnknownOptions('cache', options, OPTIONS)
-  const { keys = DEFAULTS.keys, bytes = DEFAULTS.bytes, maxStaleness = DEFAULTS.maxStalenessMs } = options
+  refuseUnknownOptions('cache', cache, OPTIONS)
+  const { keys = DEFAULTS.keys, bytes = DEFAULTS.bytes, maxStaleness = DEFAULTS.maxStalenessMs } = cache
   checkInteger('cache.keys', keys, 1, MOST_KEYS)
   checkInteger('cache.bytes', bytes, 1)
   const maxStalenessMs = checkedWholeDuration('cache.maxStaleness', maxStaleness, SHORTEST_BOUND_MS, LONGEST_BOUND_MS)

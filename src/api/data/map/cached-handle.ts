@@ -44,7 +44,7 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
   override get(key: string, given: GetOptions = NO_OPTIONS): Promise<Answer<Value>> {
     try {
       const options = checkedRead('map.get', given, GET_OPTIONS)
-      if (options.read !== undefined) return super.get(key, options)
+      if (options.read !== undefined) return super.get(key, given)
       checkReceipt(options)
       const { caches, clock } = this.#parts
       if (caches.turn !== undefined) return caches.turn.then(() => this.get(key, options))

@@ -4,7 +4,7 @@ import { unknownName } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DIRECTORY_PLACEMENT, HASH_RANGE_PLACEMENT, isRanged, RANGE_PLACEMENT } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { CallOptions, ReadOptions } from '../../../contract/contract.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
 import { checkName, placeOf } from '../name.ts'
 import {
   catalogueOf,
@@ -17,6 +17,7 @@ import {
   shortName,
 } from './catalogue.ts'
 import { mapOfKind } from './map-kind.ts'
+import type { MapReadOptions } from './map-options.ts'
 
 /** Marks the name of a map that is sharded by hash, so that it is not taken for a short name. */
 export const HASH_PLACEMENT = '+hash'
@@ -119,7 +120,7 @@ function definedMaps(opener: MapOpener, name: string, options: CallOptions): Pro
   return mapsOf(opener, entryKey('defined', name), { ...options, read: 'local' })
 }
 
-async function mapsOf(opener: MapOpener, key: string, options: ReadOptions): Promise<readonly KnownMap[]> {
+async function mapsOf(opener: MapOpener, key: string, options: MapReadOptions): Promise<readonly KnownMap[]> {
   return (await catalogueOf(opener).get(key, options))?.value ?? []
 }
 

@@ -272,8 +272,8 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   }
 
   async getMany(keys: Iterable<string>, given: MapReadOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
-    const options = checkedRead('map.getMany', given)
-    return getMany(this.name, keys, (key) => this.get(key, options))
+    checkedRead('map.getMany', given)
+    return getMany(this.name, keys, (key) => this.get(key, given))
   }
 
   async setMany(entries: Iterable<readonly [string, Input]>, given: ManyWriteOptions = NO_OPTIONS): Promise<Written[]> {

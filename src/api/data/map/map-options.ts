@@ -1,9 +1,15 @@
 /** The options of reads and writes of maps, such as `ack`: how many replicas must have a write. */
 
-import { badArgument, checkChoice, checkFlag, inheriting, invalidArgument } from '../../../base/argument.ts'
+import {
+  badArgument,
+  checkChoice,
+  checkFlag,
+  inheriting,
+  invalidArgument,
+  refuseUnknownOptions,
+} from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
-import { eitherName } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 import type {
   Accepted,
@@ -25,14 +31,7 @@ export interface MapReadOptions extends CallOptions<Duration> {
    * call. `'local'`: the nearest replica answers with what it has, and `receipt.ageMs` says how old that is.
    * `{ maxStaleness }`: the same, but the read fails when that replica is older.
    */
-  readonly read?:
-    | 'linearizable'
-    | 'local'
-    | { readonly maxStaleness: Duration }
-    | {
-        /** @deprecated Use `maxStaleness`. */
-        readonly maxStalenessMs: Millis
-      }
+  readonly read?: 'linearizable' | 'local' | { readonly maxStaleness: Duration }
 }
 
 /** Options of a write of a map that is committed before the call resolves. */
@@ -61,6 +60,7 @@ export interface LeaderWriteOptions extends CallOptions<Duration>, ExpiryOptions
 export type AnyWriteOptions<Time = Millis> = WriteOptions<Time> & { readonly ack?: 'leader' | 'quorum' | 'all' }
 
 export const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'read'])
+const READ_LEVEL_OPTIONS: ReadonlySet<string> = new Set(['maxStaleness'])
 
 export function checkedRead<Options extends MapReadOptions>(
   call: string,
@@ -109,11 +109,9 @@ export function checkedWrite<Options extends AnyWriteOptions<Duration>>(
 /** Returns a read level as drivers take it. */
 function readLevelOf(read: MapReadOptions['read']): ReadLevel {
   if (read === 'linearizable' || read === 'local') return read
-  const { maxStaleness, maxStalenessMs: former } = Object(read) as Readonly<Record<string, unknown>>
-  const given = eitherName('maxStaleness', maxStaleness, 'maxStalenessMs', former)
-  if (given === undefined) throw badArgument('read', "'linearizable', 'local' or { maxStaleness }", read)
-  const maxStalenessMs = checkedDuration('read.maxStaleness', given, 0, Number.POSITIVE_INFINITY)
-  return maxStaleness === undefined && maxStalenessMs === former ? (read as ReadLevel) : { maxStalenessMs }
+  if (read?.maxStaleness === undefined) throw badArgument('read', "'linearizable', 'local' or { maxStaleness }", read)
+  refuseUnknownOptions('`read`', read, READ_LEVEL_OPTIONS)
+  return { maxStalenessMs: checkedDuration('read.maxStaleness', read.maxStaleness, 0, Number.POSITIVE_INFINITY) }
 }
 
 function checkAck(options: AnyWriteOptions): void {

@@ -11,7 +11,6 @@ import {
 } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { renamed } from '../../../base/former-names.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Encoder } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
@@ -147,10 +146,10 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     })
   }
 
-  subscribe(given: TopicSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<Value>> {
-    const options = renamed(given, { expires: 'retention' })
+  subscribe(options: TopicSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<Value>> {
     refuseUnknownOptions('topic.subscribe', options, SUBSCRIBE_OPTIONS)
-    const { batch = 256, autoCommit = false, onInvalid, onSkipped, retention, ...subscribe } = options
+    const { batch = 256, autoCommit = false, onInvalid, onSkipped, retention, ...rest } = options
+    const subscribe: typeof rest & { expires?: Millis } = rest
     checkInteger('batch', batch, 1)
     checkFlag('autoCommit', autoCommit)
     checkSignal(options.signal)

@@ -3,7 +3,6 @@
 import { badArgument, checkFunction, checkInteger, defined, refuseUnknownOptions } from '../../../base/argument.ts'
 import { checkedDurationOrInfinity, checkedWholeDuration, millisOf } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import { renamed } from '../../../base/former-names.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Unchecked } from '../../../base/unchecked.ts'
@@ -156,11 +155,10 @@ export function defineWorkflow<
 export function defineWorkflow(
   name: string,
   code: WorkflowDefinition['code'],
-  given: WorkflowOptions & Omit<WorkflowDefinition['options'], keyof WorkflowOptions> = {},
+  options: WorkflowOptions & Omit<WorkflowDefinition['options'], keyof WorkflowOptions> = {},
 ): WorkflowDefinition {
   checkWorkflowName(name)
   checkFunction('the code of a workflow', code)
-  const options = renamed(given, { keep: 'retention' })
   refuseUnknownOptions('defineWorkflow', options, OPTIONS)
   const { input, result, signals = {}, version = 1, errors = [], key } = options
   checkSchema(`the input of workflow '${name}'`, input)
@@ -170,15 +168,12 @@ export function defineWorkflow(
   if (!Array.isArray(errors) || errors.some((each) => typeof each !== 'function'))
     throw badArgument('errors', 'an array of classes', errors)
   if (key !== undefined) checkFunction('key', key)
-  const { retention, ...times } = checkedTimes(options)
-  // The retention keeps the name that the application has used, so that a copy of the options can replace it.
-  const kept = defined({ keep: given.keep && retention, retention: given.retention && retention })
   return {
     kind: 'workflow',
     name,
     queue: { ...startsOf(name), ...checkedValues(options) },
     code,
-    options: { ...given, ...times, ...kept } as WorkflowDefinition['options'],
+    options: { ...options, ...checkedTimes(options) } as WorkflowDefinition['options'],
   }
 }
 

@@ -12,7 +12,6 @@ import {
   unknownName,
 } from '../../../base/argument.ts'
 import { checkedDuration, checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
-import { renamed } from '../../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
@@ -47,7 +46,6 @@ const STEP_OPTIONS: ReadonlySet<string> = new Set([
   'undo',
   'uncancellable',
 ])
-const FORMER_STEP_OPTIONS = { timeout: 'attemptTimeout' }
 const SIGNAL_OPTIONS: ReadonlySet<string> = new Set(['timeout', 'otherwise'])
 const UNTIL_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
 const CHILD_OPTIONS: ReadonlySet<string> = new Set(['id', 'labels'])
@@ -342,8 +340,7 @@ export function checkSignalName({ name: workflow, options }: WorkflowDefinition,
   throw invalidArgument(unknownName(`workflow '${workflow}' has no signal`, name, Object.keys(signals)))
 }
 
-function workOf<Result>(run: Work['run'], given: StepOptions<Result>, rules: Rules): Work {
-  const options = renamed(given, FORMER_STEP_OPTIONS)
+function workOf<Result>(run: Work['run'], options: StepOptions<Result>, rules: Rules): Work {
   checkFunction('the function of a step', run)
   refuseUnknownOptions('run.step', options, STEP_OPTIONS)
   const { maxAttempts = DEFAULT_ATTEMPTS, retry = DEFAULT_RETRY, undo, uncancellable = false } = options

@@ -57,7 +57,7 @@ function isLimit(limit: WorkflowLimit | undefined): boolean {
 export function activate(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
   const { head } = draft
   if (head?.state !== 'queued' && head?.state !== 'waiting') return
-  const { version = 1, keep = DEFAULT_KEEP_MS, retention = keep } = definition.options
+  const { version = 1, retention = DEFAULT_KEEP_MS } = definition.options
   const timeout = timeoutOf(head, definition)
   if (head.version === 0) draft.add({ type: 'rules', version: RULES_VERSION })
   if (head.version === 0) draft.change({ version, keep: Math.max(retention, head.keep), timeout })

@@ -3,9 +3,8 @@
  * and its faults.
  */
 
-import { checkChoice } from '../../../base/argument.ts'
+import { checkChoice, refuseUnknownOptions } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
-import { eitherName } from '../../../base/former-names.ts'
 import { pick, type SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { NodeSettings } from '../../../native/engine/cluster/node/shared/settings.ts'
@@ -170,11 +169,13 @@ export interface Scenario {
 export type ScenarioChoice = Partial<Pick<Scenario, 'nodes' | 'copies' | 'shards' | 'clients' | 'faults'>> & {
   /** How long the faults last, in virtual time. */
   readonly duration?: Duration
-  /** @deprecated Use `duration`. */
-  readonly virtualSeconds?: number
 }
 
+const CHOICES = ['nodes', 'copies', 'shards', 'clients', 'faults', 'duration']
+const OPTIONS: ReadonlySet<string> = new Set([...CHOICES, 'seed', 'print', 'consensus', 'workload', 'small'])
+
 export function drawScenario(seed: number, choice: ScenarioChoice, random: SeededRandom): Scenario {
+  refuseUnknownOptions('the simulation', choice, OPTIONS)
   checkChoice('copies', choice.copies ?? 3, [3, 5])
   // Draw every setting, also those that the caller has set, so that the rest of the scenario stays the same.
   const nodes = pick(random, [1, 3, 3, 3, 3, 5, 5])
@@ -324,7 +325,6 @@ function subset<Value>(random: SeededRandom, all: readonly Value[]): Value[] {
   return kept.length > 0 ? kept : [pick(random, all)]
 }
 
-export function secondsOf({ duration, virtualSeconds }: ScenarioChoice): number | undefined {
-  if (duration === undefined) return virtualSeconds
-  return eitherName('duration', checkedDuration('duration', duration) / 1000, 'virtualSeconds', virtualSeconds)
+export function secondsOf({ duration }: ScenarioChoice): number | undefined {
+  return duration === undefined ? undefined : checkedDuration('duration', duration) / 1000
 }

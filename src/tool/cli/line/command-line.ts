@@ -29,8 +29,6 @@ export interface Syntax {
    */
   readonly parameters: readonly string[]
   readonly flags: Flags
-  /** Options that still work, but that no help or hint shows. */
-  readonly formerFlags?: Flags
   /** Whether another program's command line may follow after `--`. */
   readonly takesCommand?: boolean
 }
@@ -145,15 +143,6 @@ export class CommandLine {
     return this.read(flag, duration('', least))
   }
 
-  /** Reads `--duration`, or its former form `--seconds`, in milliseconds. */
-  duration(least = 1): number | undefined {
-    const given = this.milliseconds('duration', least)
-    const seconds = this.count('seconds', Math.ceil(least / 1000))
-    if (seconds === undefined || given === seconds * 1000) return given
-    if (given === undefined) return seconds * 1000
-    throw this.wrong('--duration and its former name --seconds must not differ: remove --seconds')
-  }
-
   /** Reads the value of an option as a date and time, in milliseconds since 1970. */
   time(flag: string): number | undefined {
     return this.read(flag, time(''))
@@ -193,15 +182,11 @@ export function parseCommandLine(command: Syntax, words: readonly string[]): Com
   return new CommandLine(command, { flags, parameters, command: end === -1 ? [] : words.slice(end + 1) })
 }
 
-export function acceptedFlags({ flags, formerFlags }: Syntax): Flags {
-  return { ...formerFlags, ...flags }
-}
-
 type ParseOptions = Record<string, { type: 'string' | 'boolean'; short?: string }>
 
 function parseOptions(command: Syntax): ParseOptions {
   const options: ParseOptions = {}
-  for (const [name, { value, short }] of Object.entries(acceptedFlags(command))) {
+  for (const [name, { value, short }] of Object.entries(command.flags)) {
     options[name] = { type: value === undefined ? 'boolean' : 'string', ...defined({ short }) }
   }
   return options
@@ -215,7 +200,7 @@ interface OptionToken {
 
 /** Returns the value of an option in a list, which is empty for an option that takes no value. */
 function flagValue(command: Syntax, { name, rawName, value }: OptionToken): readonly string[] {
-  const flags = acceptedFlags(command)
+  const { flags } = command
   const flag: Flag | undefined = Object.hasOwn(flags, name) ? flags[name] : undefined
   if (flag === undefined) {
     const known = Object.keys(command.flags).map((each) => `--${each}`)

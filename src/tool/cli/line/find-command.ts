@@ -1,7 +1,7 @@
 /** Finds the command that the words of a command line name, and suggests one for a wrong name. */
 
 import { nearestName } from '../../../base/argument.ts'
-import { acceptedFlags, type Syntax, UsageError } from './command-line.ts'
+import { type Syntax, UsageError } from './command-line.ts'
 
 /** The verbs that list all queues, maps and so on in other tools. */
 const LIST: readonly string[] = ['list', 'ls', 'all']
@@ -61,7 +61,7 @@ function firstNames(commands: readonly Syntax[], words: readonly string[]): read
 function takesValue(commands: readonly Syntax[], word: string, isFirst: boolean): boolean {
   const [, name = '', assigned] = /^--([^=]+)(=.*)?$/s.exec(word) ?? []
   if (name === '' || assigned !== undefined) return false
-  const flags = commands.flatMap((command) => acceptedFlags(command)[name] ?? [])
+  const flags = commands.flatMap((command) => command.flags[name] ?? [])
   if (flags.length === 0 && isFirst) {
     const known = new Set(commands.flatMap((command) => Object.keys(command.flags).map((flag) => `--${flag}`)))
     const near = nearestName(word, known)

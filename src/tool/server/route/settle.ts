@@ -4,7 +4,6 @@ import { entryName } from '../../../api/message/effects.ts'
 import { badArgument, checkChoice, defined, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import { checkedDuration } from '../../../base/duration.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import { renamed } from '../../../base/former-names.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
 import { QUEUE } from '../../operation/dataset.ts'
 import { failureOf } from '../http/failure.ts'
@@ -89,7 +88,7 @@ export const SETTLE_ROUTES: Routes = {
 }
 
 function readSettlement(json: unknown): Read {
-  const body = readMembers(renamed(json as object, { keep: 'retention' }))
+  const body = readMembers(json)
   const { set, delete: deleted, send, publish, retention, ...rest } = inMillis(body)
   checkChoice('outcome', body.outcome, OUTCOMES)
   nodeOf(body.receipt)

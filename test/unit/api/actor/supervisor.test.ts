@@ -99,7 +99,7 @@ test.each([
       await new Promise<void>((done) => void time.at(time.now() + lifetime, done))
       throw new Error('away')
     }
-    const rules = { intensity: 10, periodMs: 1000, backOff: (failures: number) => 100 * failures }
+    const rules = { intensity: 10, period: 1000, backOff: (failures: number) => 100 * failures }
     if (kind === 'static') await troupe.spawn(defineSupervisor('top', { ...rules, children: [worker] }))
     else await (await troupe.spawn(defineDynamicSupervisor('top', rules))).call.start(worker)
     await pass(2500)

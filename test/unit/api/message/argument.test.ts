@@ -46,7 +46,7 @@ const attempts: [string, () => unknown, code?: string][] = [
   ['peeking with the limit NaN', () => queue.peek({ limit: Number.NaN })],
   ['a redrive whose filter is no function', () => queue.redrive({ filter: bad('all') })],
   ['a redrive with the limit NaN', () => queue.redrive({ limit: Number.NaN })],
-  ['a redrive with the rate NaN', () => queue.redrive({ rate: { messages: Number.NaN, per: 1000 } })],
+  ['a redrive with the rate NaN', () => queue.redrive({ rate: { limit: Number.NaN, per: 1000 } })],
   ['a redrive with an unknown reason', () => queue.redrive({ reason: bad('bored') })],
   ['a worker with a name that is a number', () => queue.work(() => 1, { consumer: bad(7) })],
   ['a worker whose signal is a plain object', () => queue.work(() => 1, { signal: bad({}) })],
@@ -58,10 +58,7 @@ const attempts: [string, () => unknown, code?: string][] = [
   ['weights in a map', () => defineQueue('jobs', { perKey: { weights: bad(new Map([['a', 2]])) } })],
   ['a weight whose key is half a surrogate pair', () => defineQueue('jobs', { perKey: { weights: { '\ud800': 2 } } })],
   ['an infinite lease', () => defineQueue('jobs', { lease: Number.POSITIVE_INFINITY })],
-  [
-    'a rate with an infinite period',
-    () => defineQueue('jobs', { rate: { messages: 1, per: Number.POSITIVE_INFINITY } }),
-  ],
+  ['a rate with an infinite period', () => defineQueue('jobs', { rate: { limit: 1, per: Number.POSITIVE_INFINITY } })],
   ['a retry policy whose step is a string', () => linearDelay(bad('5'))],
   ['a retry policy whose first delay is a string', () => exponentialDelay({ first: bad('5') })],
   ['a worker whose concurrency is a bigint', () => queue.work(() => 1, { concurrency: bad(5n) })],
@@ -81,7 +78,7 @@ const attempts: [string, () => unknown, code?: string][] = [
   ['a group with a slash', () => topic.subscribe({ group: 'a/b' })],
   ['a group to be reset with a slash', () => topic.reset('a/b', 'earliest')],
   ['a group with a long name', () => topic.subscribe({ group: 'g'.repeat(4095) }), 'TOO_LARGE'],
-  ['a retention count above 2^53 - 1', () => defineTopic('t', { retention: { count: FAR } })],
+  ['`maxRecords` above 2^53 - 1', () => defineTopic('t', { maxRecords: FAR })],
   ['an autoCommit that is a string', () => topic.subscribe({ autoCommit: bad('yes') })],
   ['a schedule with an interval of 32 years', () => troupe.schedule(jobs, 'nightly', { every: 1.01e12 }, { value: 1 })],
   ['a schedule with an interval of centuries', () => troupe.schedule(jobs, 'nightly', { every: FAR }, { value: 1 })],
@@ -129,9 +126,9 @@ test.each(attempts)(
   },
 )
 
-test('`deadLetter.keep: 0` keeps no dead letters, although a stored 0 means that they are kept for ever', () => {
-  expect(defineQueue('jobs', { deadLetter: { keep: 0 } }).rules?.deadKeepMs).toBe(1)
-  expect(defineQueue('jobs', { deadLetter: { keep: Number.POSITIVE_INFINITY } }).rules?.deadKeepMs).toBe(
+test('`deadLetter.retention: 0` keeps no dead letters, although a stored 0 means that they are kept for ever', () => {
+  expect(defineQueue('jobs', { deadLetter: { retention: 0 } }).rules?.deadKeepMs).toBe(1)
+  expect(defineQueue('jobs', { deadLetter: { retention: Number.POSITIVE_INFINITY } }).rules?.deadKeepMs).toBe(
     Number.POSITIVE_INFINITY,
   )
 })

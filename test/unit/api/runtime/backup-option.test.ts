@@ -7,7 +7,10 @@ test('a folder alone gives an hourly backup for a day, and no restoration', () =
 })
 
 test('a retention in time becomes a number of backups', () => {
-  const { backup } = parseOptions({}, { TROUPE_BACKUP: 's3://bucket/shop/?every=1h30m&keep=7d&restore=automatic\r' })
+  const { backup } = parseOptions(
+    {},
+    { TROUPE_BACKUP: 's3://bucket/shop/?every=1h30m&retention=7d&restore=automatic\r' },
+  )
   expect(backup).toMatchObject({ target: 's3://bucket/shop', everyMs: 5_400_000, keep: 112, restores: true })
 })
 
@@ -19,9 +22,9 @@ test.each([
   ['/backups?evry=1h', /did you mean 'every'/],
   ['/backups?every=60', /from '1s' to '30d'.*got '60'/],
   ['/backups?every=31d', /from '1s' to '30d'/],
-  ['/backups?keep=0', /1 to 10000/],
-  ['/backups?every=1s&keep=1d', /1 to 10000 backups, not 86400: shorten it/],
-  ['/backups?keep=1&keep=2', /twice/],
+  ['/backups?maxBackups=0', /1 to 10000/],
+  ['/backups?every=1s&retention=1d', /1 to 10000 backups, not 86400: shorten it/],
+  ['/backups?maxBackups=1&maxBackups=2', /twice/],
   ['/backups?key=', /is empty/],
   ['/backups?restore=yes', /'automatic', 'copy' or 'manual'/],
   ['/backups?restore=automatic&recipient=age1abc', /without a key/],

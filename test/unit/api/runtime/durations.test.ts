@@ -1,4 +1,4 @@
-/** Each place that takes a duration, and each former name of an option. */
+/** Each place that takes a duration. */
 
 import { expect, test } from 'vitest'
 import { parseOptions } from '../../../../src/api/runtime/options.ts'
@@ -22,6 +22,7 @@ import {
   fixedDelay,
   linearDelay,
   type MachineSelf,
+  memoryDriver,
   type ProcessSelf,
   type QueueOptions,
   type ReceivedMessage,
@@ -34,7 +35,7 @@ import {
   type WorkflowRun,
 } from '../../../../src/entry/index.ts'
 import { settingsOf } from '../../../../src/integration/socket.io/options.ts'
-import { timesOf } from '../../../../src/integration/sse/options.ts'
+import { checkStream, timesOf } from '../../../../src/integration/sse/options.ts'
 import { storeMap } from '../../../../src/integration/store/store-map.ts'
 import { drawScenario } from '../../../../src/testing/simulation/world/scenario.ts'
 import { type EntityWorld, openWorld } from '../entity/world.ts'
@@ -165,8 +166,6 @@ async function supervised({ troupe, sleep, time }: Scene, options: SupervisorOpt
   return starts
 }
 
-const tasked = async ({ troupe }: Scene, options: object) =>
-  (await troupe.spawn(defineTask('t', () => 1, options))).ended()
 const backup = (options: object) =>
   parseOptions({
     backup: `/b?every=1s&${Object.entries(options)
@@ -307,63 +306,43 @@ test.each(Object.entries(PLACES))('in %s, a text has the effect of its milliseco
   expect(effect).not.toEqual(await effectOf(place, '3s'))
 })
 
-/** The former name, the current one, their place, and values: former, equal, and different. */
-const RENAMED: [string, string, Place<never>, [unknown, unknown, unknown]?][] = [
-  ['waitForClusterMs', 'waitForCluster', (it) => parseOptions(it)],
-  ['takeOverAfterMs', 'takeOverAfter', (it) => parseOptions(it), [60_000, '1m', '2m']],
-  ['electionTimeoutMs', 'electionTimeout', (it) => parseOptions(it)],
-  ['heartbeatMs', 'heartbeatInterval', (it) => parseOptions(it), [20, '20ms', 30]],
-  ['TROUPE_WAIT_FOR_CLUSTER_MS', 'TROUPE_WAIT_FOR_CLUSTER', variables],
-  ['TROUPE_TAKE_OVER_AFTER_MS', 'TROUPE_TAKE_OVER_AFTER', variables, [60_000, '1m', '2m']],
-  ['TROUPE_ELECTION_TIMEOUT_MS', 'TROUPE_ELECTION_TIMEOUT', variables],
-  ['TROUPE_HEARTBEAT_MS', 'TROUPE_HEARTBEAT_INTERVAL', variables, [20, '20ms', 30]],
-  ['keep', 'retention', backup, ['60s', '1m', '2m']],
-  ['keep', 'maxBackups', backup, [2, 2, 3]],
-  ['maxStalenessMs', 'maxStaleness', (read, scene) => map(scene).get('a', { read })],
-  ['maxStalenessMs', 'maxStaleness', (cache) => defineMap('a', { cache })],
-  ['keep', 'retention', (deadLetter) => defineQueue('a', { deadLetter })],
-  ['age', 'retention', (history) => defineQueue('a', { history })],
-  ['count', 'maxMessages', (history) => defineQueue('a', { history }), [2, 2, 3]],
-  ['bytes', 'maxBytes', (history) => defineQueue('a', { history }), [2, 2, 3]],
-  ['messages', 'limit', (it: { limit: number }) => defineQueue('a', { rate: { ...it, per: 1 } }), [2, 2, 3]],
-  ['messages', 'limit', (it: { limit: number }, scene) => redriven(scene, { rate: { ...it, per: 9 } }), [1, 1, 2]],
-  ['keep', 'retention', (it, scene) => kept(scene, it)],
-  ['retention', 'maxRecords', (it) => defineTopic('a', it), [{ count: 2 }, 2, 3]],
-  ['retention', 'maxBytes', (it) => defineTopic('a', it), [{ bytes: 2 }, 2, 3]],
-  ['expires', 'retention', (it, scene) => subscribed(scene, it)],
-  ['keep', 'retention', (it, scene) => ran(scene, async () => 1, it)],
-  ['timeout', 'attemptTimeout', (it, scene) => stepped(scene, it)],
-  ['keepMs', 'retention', (it, scene) => tasked(scene, it)],
-  ['periodMs', 'period', (it: object, scene) => supervised(scene, { intensity: 1, ...it })],
-  ['heartbeat', 'heartbeatInterval', timesOf],
-  ['virtualSeconds', 'duration', (it) => drawScenario(1, it, new SeededRandom(1)), [2, '2s', '3s']],
+/** Names that users may expect, and their places. An ignored one would keep less data, or change a cluster. */
+const UNKNOWN: [string, Place<never>][] = [
+  ['waitForClusterMs takeOverAfterMs electionTimeoutMs heartbeatMs memoryMb', (it) => parseOptions(it)],
+  ['waitForClusterMs', (it: object) => parseOptions({ ...it, driver: memoryDriver() })],
+  ['TROUPE_WAIT_FOR_CLUSTER_MS TROUPE_TAKE_OVER_AFTER_MS TROUPE_ELECTION_TIMEOUT_MS', variables],
+  ['TROUPE_HEARTBEAT_MS TROUPE_MEMORY_MB', variables],
+  ['keep', backup],
+  ['maxStalenessMs', (it: object, scene) => map(scene).get('a', { read: { ...it, maxStaleness: 1 } })],
+  ['maxStalenessMs', (read, scene) => map(scene).get('a', { read })],
+  ['maxStalenessMs', (cache) => defineMap('a', { cache })],
+  ['sampleMs', (it, { troupe }) => troupe.cluster.nodes(it)],
+  ['age count bytes', (history) => defineQueue('a', { history })],
+  ['age count bytes', (retention) => defineTopic('a', { retention })],
+  ['age count bytes', (retention, { troupe }) => settingsOf(troupe, { retention })],
+  ['expires', (it, scene) => subscribed(scene, it)],
+  ['keep', (it) => defineWorkflow('w', never, it)],
+  ['timeout', (it, scene) => stepped(scene, it)],
+  ['keepMs', (it) => defineTask('a', never, it)],
+  ['periodMs', (it) => defineSupervisor('a', it)],
+  ['periodMs', (it) => defineDynamicSupervisor('a', it)],
+  ['heartbeat', (it, scene) => checkStream(topic(scene), it)],
+  ['heartbeat', (it, scene) => checkStream(map(scene), it)],
+  ['virtualSeconds', (it) => drawScenario(1, it, new SeededRandom(1))],
 ]
 
-test.each(RENAMED.map(([former, name, place, values = [2000, '2s', '3s']]) => ({ former, name, place, values })))(
-  '$former has the effect of $name, and must not contradict it (%#)',
-  async ({ former, name, place, values: [old, same, other] }) => {
-    const effect = (options: object) => effectOf(place, options as never)
-    const expected = await effect({ [former]: old })
-    expect(await effect({ [name]: same })).toEqual(expected)
-    expect(await effect({ [name]: other })).not.toEqual(expected)
-    await expect(effect({ [former]: old, [name]: other })).rejects.toMatchObject({
+test.each(UNKNOWN.flatMap(([names, place]) => names.split(' ').map((name) => ({ name, place }))))(
+  'the unknown name $name is refused (%#)',
+  async ({ name, place }) => {
+    const message = expect.stringMatching(`has no .*'${name}'|\`(read|retention)\` must be`)
+    await expect(effectOf(place, { [name]: 2000 } as never)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
-      message: expect.stringContaining('former name'),
+      message,
     })
   },
 )
 
-test('a copy of the options of a workflow can replace `keep`', () => {
-  const { options } = defineWorkflow('w', never, { keep: 1 })
-  expect(defineWorkflow('v', never, { ...options, keep: 2 }).options).toEqual({ keep: 2 })
-})
-
-test('the hint for an unknown option names no former name', () => {
-  expect(() => defineDynamicSupervisor('a', { periodM: 1 } as never)).toThrow("did you mean 'period'?")
-  expect(() => variables({ TROUPE_ELECTION_TIMEOUT_M: 1 })).toThrow("did you mean 'TROUPE_ELECTION_TIMEOUT'?")
-})
-
-test('a run goes on after its code has changed from milliseconds to texts and to the current names', async () => {
+test('a run goes on after its code has changed from milliseconds to texts', async () => {
   const stage = new Stage()
   const version = (minute: Duration, options: StepOptions<string>) =>
     defineWorkflow('w', async (run) => {
@@ -373,7 +352,7 @@ test('a run goes on after its code has changed from milliseconds to texts and to
       await run.signal('go', { timeout: minute, otherwise: 0 })
       return Math.round((run.now() - begun) / 1000)
     })
-  const [former, current] = [version(60_000, { timeout: 60_000 }), version('1m', { attemptTimeout: '1m' })]
+  const [former, current] = [version(60_000, { attemptTimeout: 60_000 }), version('1m', { attemptTimeout: '1m' })]
   const troupe = stage.open(former)
   await stage.start(troupe, former)
   await stage.world.pass(90_000)
@@ -397,7 +376,7 @@ function inherited<const Options extends object>(options: Options): Options {
 }
 
 const INHERITING: Record<string, Place<typeof inherited>> = {
-  open: (as) => parseOptions(as({ dataDir: 'data', heartbeatMs: 20, electionTimeoutMs: 500 })),
+  open: (as) => parseOptions(as({ dataDir: 'data', heartbeatInterval: 20, electionTimeout: 500 })),
   'a write': (as, scene) =>
     map(scene)
       .set('a', 1, as({ timeout: '2s', ifRevision: 7n }))
@@ -407,7 +386,7 @@ const INHERITING: Record<string, Place<typeof inherited>> = {
       .increment('a', 5, as({ ttl: '1m', max: 3 }))
       .catch(String),
   'a read': (as, scene) => map(scene).get('a', as({ read: { maxStaleness: '2s' }, receipt: true })),
-  'the rate of a queue': (as) => defineQueue('a', { rate: as({ messages: 1, per: 1000 }) }),
+  'the rate of a queue': (as) => defineQueue('a', { rate: as({ limit: 1, per: 1000 }) }),
   'the rate of a workflow': (as) => defineWorkflow('w', never, { runs: { rate: as({ limit: 1, per: 9, burst: 2 }) } }),
   'a schedule': async (as, { troupe }) => {
     await troupe.schedule(JOBS, 'a', as({ every: 1000, from: 4e12 }), { value: 1 })
@@ -421,8 +400,7 @@ const INHERITING: Record<string, Place<typeof inherited>> = {
       .wait()
       .catch(String)
   },
-  'Socket.IO': (as, { troupe }) =>
-    settingsOf(Object.assign(troupe, { topic: textOf }), as({ retention: { age: 5000 } })).topic,
+  'Socket.IO': (as, { troupe }) => settingsOf(Object.assign(troupe, { topic: textOf }), as({ retention: 5000 })).topic,
 }
 
 test.each(Object.entries(INHERITING))('the options of %s can be getters of a class', async (_, place) => {

@@ -17,9 +17,8 @@ function refusal(options: object, environment: Environment = {}): { code: string
 
 describe('parseOptions', () => {
   test('the memory limit of a node is given as a size with a unit, or as a number of megabytes', () => {
-    expect(parseOptions({ memory: '4 GB' }, {}).memoryMb).toBe(4096)
-    expect(parseOptions({}, { TROUPE_MEMORY: '512MB' }).memoryMb).toBe(512)
-    expect(parseOptions({ memoryMb: 300 }, {}).memoryMb).toBe(300)
+    expect(parseOptions({ memory: '4 GB' }, {}).memory).toBe(4096)
+    expect(parseOptions({}, { TROUPE_MEMORY: '512MB' }).memory).toBe(512)
   })
 
   test('without options, open starts one node in memory that opens no port', () => {
@@ -142,7 +141,6 @@ describe('parseOptions', () => {
       TROUPE_ELECTION_TIMEOUT: '600',
       TROUPE_HEARTBEAT_INTERVAL: '25.5',
       TROUPE_MEMORY: '512 MB',
-      TROUPE_MEMORY_MB: '600',
       TROUPE_HTTP: '127.0.0.1:0',
       TROUPE_HTTP_HOSTS: 'Ops.example.org,troupe',
       TROUPE_OTLP: 'https://otlp.example.org/otlp/',
@@ -190,7 +188,7 @@ describe('parseOptions', () => {
       engine: 'inline',
       electionTimeout: 600,
       heartbeatInterval: 25.5,
-      memoryMb: 512,
+      memory: 512,
       http: { host: '127.0.0.1', port: 0 },
       httpHosts: ['ops.example.org', 'troupe'],
       otlp: 'https://otlp.example.org/otlp',

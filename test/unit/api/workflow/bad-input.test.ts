@@ -181,7 +181,7 @@ test.each<[string, RegExp, (run: WorkflowRun) => unknown]>([
   ],
   ['TOO_LARGE', /result of step 'a' cannot be stored/, (run) => run.step('a', () => new Uint8Array(2 ** 28))],
   ['TOO_LARGE', /step 'write' may have at most 1000/, (run) => writing(run, 1001)],
-  ['TIMEOUT', /step 'a' did not finish/, (run) => run.step('a', never, { timeout: 10, maxAttempts: 1 })],
+  ['TIMEOUT', /step 'a' did not finish/, (run) => run.step('a', never, { attemptTimeout: 10, maxAttempts: 1 })],
   ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(bad('1 day'))],
   ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(Number.NaN)],
   ['INVALID_ARGUMENT', /sleep/, (run) => run.sleep(LONGEST_MS + 1)],

@@ -22,7 +22,7 @@ const count = (name: string) => async (context: StepContext) => {
 }
 const undoable = (run: WorkflowRun, name: string) =>
   run.step(name, count(name), { undo: (_, context) => count(`undo ${name}`)(context) })
-const LIMITS = { key: () => 'key', runs: { concurrency: 2, perKey: { concurrency: 1 } }, keep: 1000 }
+const LIMITS = { key: () => 'key', runs: { concurrency: 2, perKey: { concurrency: 1 } }, retention: 1000 }
 
 const part = defineWorkflow(
   'part',
@@ -59,7 +59,7 @@ const whole = defineWorkflow(
     ])
     return run.continueAsNew([...results, await Promise.race([run.sleep(DAY), run.signal('word')])])
   },
-  { ...LIMITS, steps: { concurrency: 2 }, timeout: DAY, keep: 600_000 },
+  { ...LIMITS, steps: { concurrency: 2 }, timeout: DAY, retention: 600_000 },
 )
 
 const RESULT = ['plain', 'flaky', true, 'child', 'Error: broken', 'TIMEOUT', 'one', 'two']

@@ -36,7 +36,7 @@ test('an id is free again after its run has expired, and the new run gets nothin
     await run.step('key', ({ idempotencyKey }) => idempotencyKey),
     await run.signal('word', { timeout: wait }),
   ]
-  const brief = defineWorkflow('w', code, { keep: 100 })
+  const brief = defineWorkflow('w', code, { retention: 100 })
   const troupe = stage.open(brief)
   const run = await stage.start(troupe, brief, 1000)
   await stage.tell(run.signal('word', 'one', { deduplicate: 'same' }))
@@ -56,7 +56,7 @@ test('nothing is left of finished runs after `keep`: no page, index, gate or ala
     await run.step('last', () => {})
     return round === 0 ? run.continueAsNew(1) : run.signal('end', { timeout: 1000 * DAY })
   }
-  const brief = defineWorkflow('w', code, { keep: 1000, key: () => 'k', runs: limit, steps: limit })
+  const brief = defineWorkflow('w', code, { retention: 1000, key: () => 'k', runs: limit, steps: limit })
   const troupe = stage.open(brief)
   const [a, b, c] = [
     await stage.start(troupe, brief, 0),
@@ -84,7 +84,7 @@ test('a sleep that is longer than `keep` ends at its time, and its run is not wo
       replays++
       return run.sleep(DAY + 5000)
     },
-    { keep: 10_000 },
+    { retention: 10_000 },
   )
   const first = stage.open(long)
   await stage.start(first, long)
@@ -134,7 +134,7 @@ test('lists select by workflow, state and time, and their pages yield each run o
 })
 
 test('a watch yields only its workflow and its states, and no expiry', async () => {
-  const flows = ['w', 'w.x'].map((name) => defineWorkflow(name, (run) => run.sleep(10), { keep: 10 }))
+  const flows = ['w', 'w.x'].map((name) => defineWorkflow(name, (run) => run.sleep(10), { retention: 10 }))
   const [troupe, watcher] = [stage.open(...flows), stage.open()]
   const changes = watcher.workflows.watch({ workflow: 'w', state: 'completed' })[Symbol.asyncIterator]()
   const watched = Promise.all([changes.next(), changes.next()])

@@ -105,7 +105,7 @@ test('a stream has each value once, is read from any offset, and expires with it
       })
       return from === 0 ? run.continueAsNew(500) : undefined
     },
-    { keep: 1000 },
+    { retention: 1000 },
   )
   const troupe = stage.open(writing)
   const run = await stage.start(troupe, writing, 0)
@@ -142,7 +142,7 @@ test('lists find runs by the labels of their start and of their code, until they
       await run.signal('paid')
       run.label({ stage: undefined, paid: 'yes' })
     },
-    { keep: 1000 },
+    { retention: 1000 },
   )
   const troupe = stage.open(order)
   const orders = troupe.workflow(order)

@@ -100,7 +100,7 @@ describe.each([
   })
 
   test('a position before the oldest record gets one reset, and then the records that are left', { tags }, async () => {
-    const topic = (await opened(options())).topic(defineTopic('short', { partitions: 1, retention: { count: 2 } }))
+    const topic = (await opened(options())).topic(defineTopic('short', { partitions: 1, maxRecords: 2 }))
     const first = await begun(topic)
     await first.close()
     await topic.publishAll(NUMBERS)
@@ -218,7 +218,7 @@ test('a heartbeat carries the position after the records that were left out', as
 })
 
 test('a slow client holds the stream back, and gets a reset when the retention overtakes it', async () => {
-  const topic = (await opened()).topic(defineTopic<number>('short', { partitions: 1, retention: { count: 3 } }))
+  const topic = (await opened()).topic(defineTopic<number>('short', { partitions: 1, maxRecords: 3 }))
   const toEvent = vi.fn<(record: { value: number }) => ServerEvent>(({ value }) => ({
     event: `${value}`,
     data: 'x'.repeat(100_000),

@@ -205,7 +205,7 @@ test('a message above 1 MiB is refused with the deduplication mode `requeue`, an
 })
 
 test('if a queue definition keeps dead letters for a shorter time, older ones are deleted, even if another definition is set right after it', async () => {
-  const [brief, long] = [{ keep: 1000 }, {}].map((deadLetter) =>
+  const [brief, long] = [{ retention: 1000 }, {}].map((deadLetter) =>
     troupe.queue(defineQueue('jobs', { maxAttempts: 1, deadLetter })),
   )
   if (brief === undefined || long === undefined) throw new RangeError('there are two definitions')
@@ -275,7 +275,7 @@ test('a flow or a handler can send a duplicate to a full queue, because a duplic
 })
 
 test('a subscription to a pattern does not get records that are older than the retention of their topic', async () => {
-  await troupe.topic(defineTopic<string>('orders.eu', { retention: { age: 1000 } })).publish('old')
+  await troupe.topic(defineTopic<string>('orders.eu', { retention: 1000 })).publish('old')
   await pass(5000)
   const lines: unknown[] = []
   const reading = troupe.subscribe('orders.*', { from: 'earliest' })[Symbol.asyncIterator]()
@@ -288,7 +288,7 @@ test('if the offsets of a consumer group have expired, it begins where a `reset`
   const orders = troupe.topic(defineTopic<string>('orders', { partitions: 1 }))
   for (const value of ['first', 'second', 'third']) await orders.publish(value)
   const read = async (): Promise<unknown> => {
-    const batches = orders.subscribe({ group: 'billing', expires: 1000, batch: 1 })[Symbol.asyncIterator]()
+    const batches = orders.subscribe({ group: 'billing', retention: 1000, batch: 1 })[Symbol.asyncIterator]()
     const { value: batch } = await batches.next()
     await batches.return?.()
     return batch?.records[0]?.value

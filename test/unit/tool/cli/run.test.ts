@@ -161,8 +161,13 @@ describe('a wrong command line', () => {
     ['--conect a:1 status', "did you mean '--connect'"],
     ['--json', 'a command is missing'],
     ['bench --workload map.sett', 'must be any of map.set'],
-    ['start --heartbeat-ms 20 --heartbeat-interval 1s', 'must not differ, got 1000 and 20'],
-    ['--election-timeout-ms 300 start --heartbeat-interval 0.2s', '(300 ms), got 200'],
+    ...['--heartbeat-ms', '--election-timeout-ms', '--take-over-after-ms', '--memory-mb'].map((flag) => [
+      `start ${flag} 300`,
+      `has no option '${flag}'`,
+    ]),
+    ['bench --seconds 1', "has no option '--seconds'"],
+    ['drill split n1 --seconds 10', "has no option '--seconds'"],
+    ['--election-timeout 300 start --heartbeat-interval 0.2s', '(300 ms), got 200'],
     ['start --election-timeout-m 1s', "did you mean '--election-timeout'"],
     ['start --data-dri x', "did you mean '--data-dir'"],
   ])(
@@ -297,7 +302,7 @@ test('`troupe bench` prints a row for each workload and number of concurrent ope
   tags: 'long',
 }, async () => {
   const terminal = new FakeTerminal()
-  expect(await terminal.run('bench --workload map.set --inflight 1,2 --seconds 1 --json')).toBe(0)
+  expect(await terminal.run('bench --workload map.set --inflight 1,2 --duration 1s --json')).toBe(0)
   const rows = terminal.out.map((line) => JSON.parse(line))
   expect(rows.map((row) => [row.system, row.workload, row.inflight])).toEqual([
     ['troupe', 'map.set', 1],

@@ -52,10 +52,10 @@ test('the lease and the delay of a settlement can have units', async () => {
   expect(await api.get('GET /api/queue', JOBS)).toMatchObject({ delayed: 1 })
 })
 
-test.each([{ retention: '1h' }, { keep: 3_600_000 }])('a settlement with %j keeps its result', async (kept) => {
+test('a settlement keeps its result for its `retention`, and must have no unknown member', async () => {
   const { id, receipt } = await received()
-  const settlement = { receipt, outcome: 'acknowledge', result: 7, ...kept }
-  await expect(api.get('POST /api/settle', JOBS, { keep: 1, retention: 1, ...settlement })).rejects.toThrow('differ')
+  const settlement = { receipt, outcome: 'acknowledge', result: 7, retention: '1h' }
+  await expect(api.get('POST /api/settle', JOBS, { keep: 1, ...settlement })).rejects.toThrow("'keep'")
   await api.get('POST /api/settle', JOBS, settlement)
   expect(await api.get('GET /api/result', `${JOBS}&id=${id}`)).toMatchObject({ result: 7 })
 })
@@ -118,8 +118,6 @@ test('commas separate the states of runs also over HTTP', async () => {
 
 test.each([
   ['drill split n1 --duration 1h', 'at most 10m'],
-  ['drill split n1 --seconds 601', 'at most 10m'],
-  ['bench --duration 2s --seconds 1', 'must not differ'],
   ['bench --duration soon', 'a number with a unit'],
 ])('the command `%s` reads its duration, and refuses it', async (line, message) => {
   expect(await terminal.run(line)).toBe(2)

@@ -11,16 +11,17 @@ import type {
   TroupeMap,
   UpdateOptions,
 } from '../../../../api/data/map/map.ts'
+import type { MapReadOptions } from '../../../../api/data/map/map-options.ts'
 import type { Duration } from '../../../../base/duration.ts'
 import { isTroupeError } from '../../../../base/error.ts'
-import type { ExpiryOptions, ReadLevel, ReadOptions, WriteOptions, Written } from '../../../../contract/contract.ts'
+import type { ExpiryOptions, WriteOptions, Written } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
 import { show } from './show.ts'
 import { contentOf, countOf, delicateOf, keyOf, keysOf, MAPS, mapOf, ttlOf } from './things.ts'
 
-const READ: OptionsOf<ReadOptions> = {
+const READ: OptionsOf<MapReadOptions> = {
   // Without faults, every replica has a write before the next call, so all levels of reading give the same value.
-  read: (actor) => actor.pick<ReadLevel>('linearizable', 'local', { maxStalenessMs: 5000 }),
+  read: (actor) => actor.pick<Required<MapReadOptions>['read']>('linearizable', 'local', { maxStaleness: 5000 }),
 }
 const FENCED = { fence: fenceOf }
 const CONDITIONS: OptionsOf<SwapOptions> = { ...FENCED, ifRevision: revisionOf }

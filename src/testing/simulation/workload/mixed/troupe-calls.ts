@@ -211,7 +211,7 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls> & Record<ClusterCalls | Sch
     await actor.call(actor.troupe, 'metrics', actor.timeLimit)
   },
   nodes: async (actor) => {
-    const asking = actor.call(actor.troupe.cluster, 'nodes', { ...actor.timeLimit, sampleMs: actor.pick(0, 100) })
+    const asking = actor.call(actor.troupe.cluster, 'nodes', { ...actor.timeLimit, sample: actor.pick(0, 100) })
     await asking.catch((error: unknown) => {
       // Ignore the error UNSUPPORTED, because the memory driver has no nodes.
       if (!isTroupeError(error, 'UNSUPPORTED')) throw error

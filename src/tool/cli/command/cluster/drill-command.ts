@@ -31,7 +31,6 @@ export const DRILL_COMMAND: Command = {
     json: CLIENT_FLAGS.json,
     help: CLIENT_FLAGS.help,
   },
-  formerFlags: { seconds: { value: 'N', help: 'the duration in seconds' } },
   examples: [
     ['troupe drill split n3', 'cut n3 off from the other nodes for 30 seconds'],
     ['troupe drill split n4,n5 --duration 1m', 'n4 and n5 still reach each other'],
@@ -48,7 +47,7 @@ all named 'troupe-drill', and are emptied at the end.`,
 }
 
 async function* drill(line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
-  const duration = line.duration(LEAST_SECONDS * 1000) ?? 30_000
+  const duration = line.milliseconds('duration', LEAST_SECONDS * 1000) ?? 30_000
   if (duration > LONGEST_SPLIT_MS) throw line.wrong(`the duration must be at most 10m, got ${duration / 1000}s`)
   const seconds = Math.round(duration / 1000)
   const status = await askOnce(line, terminal, (client) => client.cluster.status())

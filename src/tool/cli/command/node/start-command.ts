@@ -3,7 +3,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { isLoopback } from '../../../../api/runtime/address.ts'
 import { giveNotice } from '../../../../api/runtime/health.ts'
-import { FORMER_NAMES, OPTIONS, type OptionName } from '../../../../api/runtime/option-table.ts'
+import { OPTIONS, type OptionName } from '../../../../api/runtime/option-table.ts'
 import type { Environment, Settings } from '../../../../api/runtime/options.ts'
 import { checkedDuration } from '../../../../base/duration.ts'
 import { TroupeError } from '../../../../base/error.ts'
@@ -43,7 +43,6 @@ const ONLY_HERE =
 /** By how many percent the heap may grow before a full garbage collection starts (docs/decisions/0011). */
 export const HEAP_GROWTH = '--heap-growing-percent=100'
 const FLAG_OPTIONS = (Object.keys(OPTIONS) as OptionName[]).filter((name) => !NOT_FLAGS.has(name))
-const FORMER_OPTIONS = Object.entries(FORMER_NAMES).filter(([, name]) => !NOT_FLAGS.has(name))
 
 const UNSAVED = 'this node has stopped with the only copy of data, and without a last backup: keep its data directory'
 
@@ -59,7 +58,6 @@ export const START_COMMAND: Command = {
     json: { help: 'print the ready line as JSON' },
     ...HELP_FLAG,
   },
-  formerFlags: Object.fromEntries(FORMER_OPTIONS.map(([former, name]) => [flagName(former), flagOf(name)])),
   examples: [
     ['troupe start --data-dir ./data', "a single node; other commands find it, unless 'troupe dev' runs too"],
     [
@@ -142,6 +140,5 @@ function optionsOf(line: CommandLine, environment: Environment): Record<string, 
     if (type.startsWith('duration')) options[name] = line.milliseconds(flag)
     else options[name] = kind === 'list' ? line.list(flag) : kind === 'number' ? line.count(flag) : line.text(flag)
   }
-  for (const [former] of FORMER_OPTIONS) options[former] = line.count(flagName(former))
   return options
 }

@@ -63,7 +63,6 @@ export const BENCH_COMMAND: Command = {
     'value-bytes': { value: 'N', help: 'size of the values; default 256' },
     ...UNTIMED_FLAGS,
   },
-  formerFlags: { seconds: { value: 'N', help: 'the duration in seconds' } },
   examples: [
     ['troupe bench', 'all workloads, with 1, 64 and 256 concurrent operations'],
     ['troupe bench --workload map.set --inflight 64 --duration 10s', 'one measurement'],
@@ -79,7 +78,7 @@ export const BENCH_COMMAND: Command = {
 async function* bench(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const workloads = workloadsOf(line)
   const inflights = line.counts('inflight', 1) ?? [1, 64, 256]
-  const seconds = (line.duration() ?? 5000) / 1000
+  const seconds = (line.milliseconds('duration') ?? 5000) / 1000
   const map = new BenchMap(client, line.count('value-bytes') ?? 256)
   const signal = terminal.interruption()
   try {

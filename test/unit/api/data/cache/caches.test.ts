@@ -112,7 +112,7 @@ describe('cached reads', () => {
   })
 
   test('without invalidations, an answer tells its age, and is never older than the bound', async () => {
-    const { map, other, pass } = await warm(deaf, { cache: { maxStalenessMs: 300 } })
+    const { map, other, pass } = await warm(deaf, { cache: { maxStaleness: 300 } })
     await other.set('a', 2)
     await pass(300)
     expect(await map.get('a')).toMatchObject({ value: 1, receipt: { guarantee: 'cached', ageMs: 300 } })
@@ -123,7 +123,7 @@ describe('cached reads', () => {
   test('each definition of a map keeps its own bound', async () => {
     const { reader, map, pass } = await warm(deaf)
     await pass(200)
-    const strict = reader.map(defineMap<number>('prices', { placement: 'shop', cache: { maxStalenessMs: 100 } }))
+    const strict = reader.map(defineMap<number>('prices', { placement: 'shop', cache: { maxStaleness: 100 } }))
     expect([await read(map), await read(strict)]).toEqual([
       [1, 'cached'],
       [1, 'linearizable'],
@@ -255,7 +255,7 @@ describe('a program without invalidations', () => {
   })
 
   test('reads what its entity has written', async () => {
-    const { reader, map, pass } = setUp(deaf, { cache: { maxStalenessMs: 60_000 } }, [shop])
+    const { reader, map, pass } = setUp(deaf, { cache: { maxStaleness: 60_000 } }, [shop])
     await map.get('a')
     expect(await read(map)).toEqual([undefined, 'cached'])
     const found = reader
@@ -364,7 +364,7 @@ describe('the limits of a cache', () => {
     [{ cache: 'yes' }, '`cache` must be true, false, or'],
     [{ cache: { keys: 0 } }, 'cache.keys'],
     [{ cache: { bytes: Number.NaN } }, 'cache.bytes'],
-    [{ cache: { maxStalenessMs: Number.POSITIVE_INFINITY } }, 'from 10ms to 1h'],
+    [{ cache: { maxStaleness: Number.POSITIVE_INFINITY } }, 'from 10ms to 1h'],
     [{ cache: { ttl: 5 } }, 'ttl'],
     [{ cache: true, consensus: 'paxos' }, '`cache`'],
     [{ cache: true, consistency: 'eventual', merge: 'keep-both' }, '`cache`'],

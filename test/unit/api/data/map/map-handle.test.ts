@@ -133,7 +133,7 @@ describe('a call', () => {
     ['timeout', { timeout: '5' as unknown as number }],
     ['signal', { signal: {} as AbortSignal }],
     ['read', { read: 'eventual' as 'local' }],
-    ['read', { read: { maxStalenessMs: -1 } }],
+    ['read', { read: { maxStaleness: -1 } }],
   ])('a call of a map refuses a malformed %s: %o', async (name, options) => {
     const coded = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(name) }
     await expect(map.get('a', options)).rejects.toMatchObject(coded)

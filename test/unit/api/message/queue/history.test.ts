@@ -58,7 +58,7 @@ describe('the history', () => {
   })
 
   test('keeps exactly its `count` over several pages, and nothing beyond its `age`', async () => {
-    const { numbers, pass } = await finished(120, { count: 105, age: 200_000 })
+    const { numbers, pass } = await finished(120, { maxMessages: 105, retention: 200_000 })
     expect(await numbers()).toEqual(Array.from({ length: 105 }, (_, at) => 119 - at))
     await pass(197_500)
     expect(await numbers()).toEqual([119, 118])

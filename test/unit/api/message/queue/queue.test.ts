@@ -430,7 +430,7 @@ describe('dead letters', () => {
       tries.push(value)
       throw new Error('still no')
     })
-    const redriven = queue.redrive({ rate: { messages: 1, per: 1000 } })
+    const redriven = queue.redrive({ rate: { limit: 1, per: 1000 } })
     await pass(20_000)
     expect(await redriven).toBe(3)
     expect(tries).toEqual(['a', 'b', 'c'])
@@ -454,7 +454,7 @@ describe('dead letters', () => {
 
   test('redriven messages return no faster than the given rate', async () => {
     const { queue, pass } = await threeDead()
-    const redriven = queue.redrive({ rate: { messages: 1, per: 1000 } })
+    const redriven = queue.redrive({ rate: { limit: 1, per: 1000 } })
     await pass(1500)
     expect((await queue.stats()).dead).toBe(1)
     await pass(5000)

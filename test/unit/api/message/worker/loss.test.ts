@@ -98,7 +98,7 @@ describe.each([
 
   test('a request gets a result that its handler wants to keep for no time', async () => {
     const stage = await open()
-    stage.troupe.queue(jobs).work((_message, context) => context.result(42, { keep: 0 }))
+    stage.troupe.queue(jobs).work((_message, context) => context.result(42, { retention: 0 }))
     expect(await done(stage, stage.troupe.queue(jobs).request(1, { deduplicate: 'one' }))).toBe(42)
     // A caller whose connection breaks reads the result later.
     await stage.pass(2000)
@@ -216,7 +216,7 @@ describe.each([
 
   test('a group learns how many records the retention has deleted before it read them', async () => {
     const stage = await open()
-    const topic = stage.troupe.topic(defineTopic('payments', { partitions: 1, retention: { count: 5 } }))
+    const topic = stage.troupe.topic(defineTopic('payments', { partitions: 1, maxRecords: 5 }))
     await done(stage, topic.reset('billing', 'earliest'))
     await done(stage, topic.publishAll(numbers(12)))
     const skipped: SkippedRecords[] = []
@@ -246,7 +246,7 @@ describe.each([
   test('the effects of a handler restore the rules of a queue and a topic that were deleted', async () => {
     const stage = await open()
     const small = defineQueue('small', { limit: 1, overflow: 'drop-oldest' })
-    const events = defineTopic('events', { partitions: 1, retention: { count: 1 } })
+    const events = defineTopic('events', { partitions: 1, maxRecords: 1 })
     stage.troupe.queue(jobs).work((_message, { emit, publish }) => {
       emit(small, 1)
       publish(events, 1)

@@ -23,7 +23,7 @@ function queueOf(options: QueueOptions): NamedQueue {
 }
 
 function topicOf(keepCount: number): NamedTopic {
-  const { name, rules } = defineTopic('t', { retention: { count: keepCount } })
+  const { name, rules } = defineTopic('t', { maxRecords: keepCount })
   return { name, rules }
 }
 

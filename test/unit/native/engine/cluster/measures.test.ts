@@ -61,7 +61,7 @@ test('a node keeps its count of sent messages when another node takes over the s
 test('the lag of a consumer group is the number of records that it can still read, and 0 once it has read all', async () => {
   const world = await openRemoteWorld(['n1'])
   const { troupe } = world.open('n1')
-  const topic = troupe.topic(defineTopic<number>('orders', { partitions: 1, retention: { count: 30 } }))
+  const topic = troupe.topic(defineTopic<number>('orders', { partitions: 1, maxRecords: 30 }))
   const lag = async (): Promise<readonly (number | undefined)[]> => {
     const labels = '{topic="orders",group="mails"}'
     return [

@@ -147,7 +147,7 @@ describe('results', () => {
   })
 
   test.each([
-    [30_000, { keep: 1_000 }],
+    [30_000, { retention: 1_000 }],
     ['30s', { retention: '1s' }],
   ] as const)(
     'a client sees the progress of a message, waits for its result, and learns when that has expired (%s, %j)',
@@ -222,7 +222,7 @@ describe('changes with an acknowledgement', () => {
     [{ outcome: 'acknowledge', ...changes, send: [{ queue: 'emails', value: 1, priority: 10 }] }, 400, '`priority`'],
     [{ outcome: 'retry', ...changes }, 400, "`set` needs the outcome 'acknowledge'"],
     [{ outcome: 'acknowledge', progress: 1 }, 400, "`progress` needs the outcome 'extend'"],
-    [{ outcome: 'acknowledge', keep: 1 }, 400, 'add `result`'],
+    [{ outcome: 'acknowledge', retention: 1 }, 400, 'add `result`'],
     [{ outcome: 'reject', error: { message: 'a', stack: 1 } }, 400, 'error.stack'],
     [{ outcome: 'acknowledge', result: 'x'.repeat(1_000_001) }, 413, '1000000'],
   ])('wrong settlement %# changes nothing, and the worker keeps its message', async (wrong, status, text) => {
