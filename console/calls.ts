@@ -5,7 +5,7 @@ import type { RunAnswer, RunEventItem } from '../src/tool/server/schema/answer/w
 export interface Call {
   readonly key: string
   /** `run` stands for an event of the whole run, such as its start. */
-  readonly kind: NonNullable<RunEventItem['kind']> | 'update' | 'answer' | 'run'
+  readonly kind: NonNullable<RunEventItem['kind']> | 'update' | 'answer' | 'race' | 'run'
   readonly name: string
   /** Which use of the name it is. */
   readonly count: number
@@ -16,6 +16,8 @@ export interface Call {
   outcome:
     | 'done'
     | 'failed'
+    | 'cancelled'
+    | 'won'
     | 'timed out'
     | 'received'
     | 'retrying'
@@ -37,6 +39,8 @@ const RUN_EVENTS: Partial<Record<RunEventItem['type'], string>> = {
 const OUTCOMES: Partial<Record<RunEventItem['type'], Call['outcome']>> = {
   done: 'done',
   failed: 'failed',
+  cancelled: 'cancelled',
+  race: 'won',
   retry: 'retrying',
   spawn: 'waiting',
   signal: 'received',
@@ -52,7 +56,8 @@ export function callsOf(events: readonly RunEventItem[], startedAt: number): rea
   const idleSince = signalWaits(events)
   for (const event of events) {
     const { type, at, index, name = RUN_EVENTS[type] ?? '', count = 1 } = event
-    const kind = event.kind ?? (type === 'signal' || type === 'update' || type === 'answer' ? type : 'run')
+    const kind =
+      event.kind ?? (type === 'signal' || type === 'update' || type === 'answer' || type === 'race' ? type : 'run')
     const key = event.kind === undefined ? `${index}` : `${kind} ${count} ${name}`
     const start = Math.min(at, event.began ?? idleSince.get(event) ?? at)
     const call: Call = calls.get(key) ?? { key, kind, name, count, events: [], start, end: at, outcome: '' }

@@ -28,6 +28,7 @@ const CONTENTS: Partial<Record<RunEventItem['type'], string>> = {
   done: 'Result',
   retry: 'Error',
   failed: 'Error',
+  cancelled: 'Reason',
   signal: 'Value',
   update: 'Input',
   answer: 'Answer',
@@ -56,7 +57,7 @@ interface DetailsProps {
 export function CallDetails({ run, call, mayFork }: DetailsProps): VNode {
   const { key, kind, events, start } = call
   const [most, setMost] = useState(ATTEMPTS)
-  const child = events[0]?.child
+  const { child, losers = [] } = events[0] ?? {}
   const detached = call.outcome === 'detached' ? call.name : undefined
   const shown = events.filter(({ type }) => type in CONTENTS && (type !== 'done' || WITH_RESULT.has(kind))).reverse()
   return (
@@ -77,6 +78,7 @@ export function CallDetails({ run, call, mayFork }: DetailsProps): VNode {
             <Time at={start} />
           </Fact>
         )}
+        {losers.length > 0 && <Fact name="Losers">{losers.join(', ')}</Fact>}
         {child !== undefined && (
           <Fact name="Run">
             <RunLink run={child} />
@@ -113,7 +115,7 @@ function Summary({ event }: { readonly event: RunEventItem }): VNode {
   return (
     <>
       <b class={isFailure(event) ? 'bad' : ''}>
-        Attempt {count(attempt)} {isFailure(event) && 'failed'}
+        Attempt {count(attempt)} {isFailure(event) ? 'failed' : type === 'cancelled' && type}
       </b>
       <Time at={began} />
       <span>{duration(Math.max(0, at - began))}</span>

@@ -68,7 +68,7 @@ export interface DetailsByCode {
   }
   readonly ACTOR_ENDED: { readonly reason?: unknown; readonly actor?: string; readonly child?: string }
   readonly DEADLOCK: { readonly cycle: readonly string[] }
-  readonly CANCELLED: { readonly state?: 'cancelled' | 'killed' }
+  readonly CANCELLED: { readonly state?: 'cancelled' | 'killed'; readonly attempts?: number }
   readonly DIVERGED: { readonly recorded?: string; readonly requested?: readonly string[] }
 }
 

@@ -12,7 +12,7 @@ const LATE_MS: Millis = 6000
 /** How long a cancellation waits for a step that hangs. */
 const GRACE_MS: Millis = 20_000
 const MOST_RETRIES = 11
-const PROGRESS: readonly RunEvent['type'][] = ['done', 'retry', 'failed', 'cancel', 'resume']
+const PROGRESS: readonly RunEvent['type'][] = ['done', 'retry', 'failed', 'cancelled', 'cancel', 'resume']
 const AWAITED: Readonly<Record<string, readonly string[]>> = { signal: ['a'], race: ['a', 'b'], pair: ['x', 'y'] }
 
 export interface StoredRun {
@@ -162,7 +162,7 @@ function* grace({ notes, events, ledger }: Case): Iterable<string> {
   const cancel = events.find(({ type }) => type === 'cancel')
   for (const { type, name, at } of events) {
     const last = notes.attempts.findLast(({ part }) => part.name === name && part.scopes.length === 0)
-    if (cancel === undefined || type !== 'failed' || last?.part.sort !== 'hangs') continue
+    if (cancel === undefined || !['failed', 'cancelled'].includes(type) || last?.part.sort !== 'hangs') continue
     if (ledger.servedMs(Math.max(cancel.at, last.began) + GRACE_MS, at) > LATE_MS)
       yield `${name} was given up ${at - cancel.at} ms after the cancellation`
   }

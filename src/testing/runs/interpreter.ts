@@ -216,7 +216,7 @@ export class Interpreter {
       maxAttempts: sort === 'persists' ? Number.POSITIVE_INFINITY : 2,
       retry: () => (sort === 'persists' ? 50 : 700),
       undo: (_, context) => this.#count(run, `undo ${name}`, context).then(() => this.#pause(200)),
-      ...(sort === 'overruns' && (part.ms === 0 ? { heartbeatTimeout: 1500 } : { timeout: 1500 })),
+      ...(sort === 'overruns' && (part.ms === 0 ? { heartbeatTimeout: 1500 } : { attemptTimeout: 1500 })),
     })
   }
 

@@ -111,16 +111,27 @@ export class Commander {
     return (await this.store.readHead(id, options)).head
   }
 
-  /** Starts a run, whose spans belong to the present trace or to a new one. */
   start(id: string, command: Start, options: CallOptions): Promise<boolean> {
+    return this.#traced(command, (start) => this.sendInOrder(id, start, options))
+  }
+
+  /** An owner of version 0.5.0 ignores the start in the question, so it gets two calls. */
+  startAndAsk(id: string, command: Start, asked: Asked, options: CallOptions): Promise<End> {
+    return this.#traced(command, (start) =>
+      this.ask(id, { ...asked, start }, options).catch(async (error: unknown) => {
+        if (!isTroupeError(error, 'NOT_FOUND') || error.outcome === 'unknown') throw error
+        await this.send(id, start, options).catch((cause) => isTroupeError(cause, 'CONFLICT') || Promise.reject(cause))
+        return this.ask(id, asked, options)
+      }),
+    )
+  }
+
+  /** Sends a start. The spans of its run belong to the present trace or to a new one. */
+  #traced<Result>(command: Start, send: (start: Start) => Promise<Result>): Promise<Result> {
     const { tracer } = this.#parts
-    const start = (): Promise<boolean> => {
+    const start = (): Promise<Result> => {
       const scope = tracer?.mayTrace === true ? tracer.scope : undefined
-      return this.sendInOrder(
-        id,
-        scope?.isSampled === true ? { ...command, trace: writeTraceparent(scope) } : command,
-        options,
-      )
+      return send(scope?.isSampled === true ? { ...command, trace: writeTraceparent(scope) } : command)
     }
     return traceWork(tracer, `start ${this.store.workflow}`, start, undefined)
   }

@@ -9,7 +9,7 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { CALL_OPTIONS, type Checked, callOf, checkedCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
-import { endOfCall, isPromise } from '../../data/waiting.ts'
+import { isPromise } from '../../data/waiting.ts'
 import type {
   ForkOptions,
   RunEvent,
@@ -26,7 +26,7 @@ import type { RunRequest } from '../definition/request.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { End } from '../history/changes.ts'
 import { checkedLabels } from '../history/labels.ts'
-import type { Order, SentSignal } from '../history/mail.ts'
+import type { Order, SentSignal, Start } from '../history/mail.ts'
 import { derived, fingerprintOf, tried } from '../history/values.ts'
 import type { RequestKind } from '../replay/requests.ts'
 import { validInput, validSignal } from '../run/checked.ts'
@@ -84,15 +84,7 @@ export class WorkflowHandle implements TroupeWorkflow {
   }
 
   startAndUpdate(id: string, input: unknown, update: Named, ...[value, given]: Asking): Promise<never> {
-    const start = async (options: CallOptions): Promise<void> => {
-      checkRunId(id)
-      refuseWithin(this.commander.store.parts.driver, 'an update')
-      // A run that exists keeps its input.
-      await this.#start(id, input, undefined, options).catch(
-        (error) => isTroupeError(error, 'CONFLICT') || Promise.reject(error),
-      )
-    }
-    return this.ask({ id, type: 'update', caller: 'workflow.startAndUpdate', start }, update, value, given)
+    return this.ask({ id, type: 'update', caller: 'workflow.startAndUpdate', start: { input } }, update, value, given)
   }
 
   /** Sends an update or a query, and resolves with its answer. */
@@ -112,14 +104,14 @@ export class WorkflowHandle implements TroupeWorkflow {
     const value = commander.store.values.for(this.definition).encode(input, `the input of ${type} '${name}'`)
     // A signal may have the same name and deduplication id.
     const asked = { type, name, value, number: derived(type, this.numberOf(options)) }
-    let call = callOf(options)
-    if (start !== undefined) {
-      const { parts } = commander.store
-      const { deadline } = endOfCall(parts, call)
-      await start(call)
-      call = { ...call, timeout: Math.max(1, deadline - parts.clock.now()) }
-    }
-    return this.resultOf(await commander.reach(id, call, () => commander.ask(id, asked, call))) as never
+    const call = callOf(options)
+    if (start === undefined)
+      return this.resultOf(await commander.reach(id, call, () => commander.ask(id, asked, call))) as never
+    checkRunId(id)
+    refuseWithin(commander.store.parts.driver, 'an update')
+    return this.resultOf(
+      await commander.startAndAsk(id, await this.#startOf(id, start.input, asked), asked, call),
+    ) as never
   }
 
   resultOf({ state, value }: End): unknown {
@@ -165,10 +157,20 @@ export class WorkflowHandle implements TroupeWorkflow {
     signal: SentSignal | undefined,
     options: Checked<StartOptions>,
   ): Promise<RunHandle> {
-    const { commander, definition } = this
+    const { commander } = this
     let id = named === undefined ? this.newId() : named
     checkRunId(id)
     const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
+    const start = await this.#startOf(id, raw, signal)
+    const working = named ?? commander.workingId(id, callOf(options))
+    id = typeof working === 'string' ? working : await working
+    await commander.start(id, Object.assign(start, { labels, signal }), callOf(options))
+    return new WorkflowRunHandle(this, id)
+  }
+
+  /** @param sent the signal or the update that comes with the start */
+  async #startOf(id: string, raw: unknown, sent: SentSignal | undefined): Promise<Start> {
+    const { commander, definition } = this
     const given = commander.store.values.for(definition).convert(raw)
     // The schema may accept a value that cannot be stored.
     const givenHash = definition?.options.input && tried(() => fingerprintOf(commander.store.values.encodeOwn(given)))
@@ -177,28 +179,13 @@ export class WorkflowHandle implements TroupeWorkflow {
       valid !== given && isPromise(valid) ? await valid : valid,
       `the input of run '${id}'`,
     )
-    const bytes = input.length + (signal?.value.length ?? 0)
+    const bytes = input.length + (sent?.value.length ?? 0)
     if (bytes > RUN_VALUE_LIMIT_BYTES)
       throw new TroupeError(
         'TOO_LARGE',
-        `an input and its signal must have at most ${RUN_VALUE_LIMIT_BYTES} bytes together, got ${bytes}: send them one by one`,
+        `an input and its signal or update must have at most ${RUN_VALUE_LIMIT_BYTES} bytes together, got ${bytes}: send them one by one`,
       )
-    const working = named ?? commander.workingId(id, callOf(options))
-    id = typeof working === 'string' ? working : await working
-    await commander.start(
-      id,
-      {
-        type: 'start',
-        input,
-        givenHash,
-        labels,
-        signal,
-        trace: this.#trace,
-        ...(definition === undefined && UNCHECKED),
-      },
-      callOf(options),
-    )
-    return new WorkflowRunHandle(this, id)
+    return { type: 'start', input, givenHash, trace: this.#trace, ...(definition === undefined && UNCHECKED) }
   }
 }
 
@@ -210,8 +197,8 @@ interface Question {
   readonly type: RequestKind
   /** The name of the call in errors. */
   readonly caller: string
-  /** Starts the run, once the arguments have proved valid. */
-  readonly start?: (options: CallOptions) => Promise<void>
+  /** The input with which the run starts if it does not exist. */
+  readonly start?: { readonly input: unknown }
 }
 
 class WorkflowRunHandle implements RunHandle {

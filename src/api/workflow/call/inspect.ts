@@ -1,6 +1,7 @@
 /** Describes stored runs for people and tools. */
 
 import { defined } from '../../../base/argument.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { decodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunEvent, RunStatus } from '../definition/handle.ts'
@@ -44,6 +45,7 @@ export function statusOf({ workflow, values }: RunStore, id: string, head: Head)
 export function eventsOf(records: readonly HistoryRecord[], values: RunValues): RunEvent[] {
   const updates = new Set(recordsOf(records, 'update').map(({ id }) => id))
   const takers = new Map(recordsOf(records, 'took').map(({ call, id }) => [`${id} ${parseCall(call).name}`, call]))
+  const stopped = new Set(recordsOf(records, 'cancelChild').map(({ call }) => call))
   const content = (bytes: Uint8Array, isError = false): Partial<RunEvent> => {
     if (bytes.length === 0) return {}
     return isError ? { error: failureRecord(values.decodeError(bytes)) } : { value: values.decode(bytes) }
@@ -53,8 +55,16 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
       case 'done':
         return { ...callOf(record), ...content(record.value), valueBytes: record.large?.bytes }
       case 'retry':
-      case 'failed':
         return { ...callOf(record), ...content(record.error, true) }
+      case 'failed': {
+        const attempts = attemptsIfStopped(values.decodeError(record.error), stopped.has(record.call))
+        const mark = attempts !== undefined && { type: 'cancelled', attempt: attempts || undefined }
+        return { ...callOf(record), ...content(record.error, true), ...mark }
+      }
+      case 'race': {
+        const [name, ...losers] = record.members.length === 0 ? [] : (values.decode(record.members) as string[])
+        return { name, losers }
+      }
       case 'spawn':
         return { ...callOf(record), ...content(record.child) }
       case 'signal': {
@@ -72,7 +82,8 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
       case 'cancel':
         return content(record.error, true)
       case 'fork':
-        return content(record.origin)
+      case 'debt':
+        return { type: 'fork', ...content(record.origin) }
       default:
         return (record.type === 'resume' || record.type === 'recovered') && {}
     }
@@ -82,6 +93,11 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
     const type = (record.type === 'taken' ? 'signal' : record.type) as RunEvent['type']
     return details === false ? [] : { type, at: record.at, ...defined(details) }
   })
+}
+
+/** The error of a stopped step counts its attempts. Without them, the call has only met the cancellation of another run. */
+function attemptsIfStopped(error: unknown, isStoppedChild: boolean): number | undefined {
+  return isTroupeError(error, 'CANCELLED') ? (isStoppedChild ? 0 : error.details.attempts) : undefined
 }
 
 function callOf({ call, attempt, began }: { call: string; attempt?: number; began?: number }): object {

@@ -67,13 +67,16 @@ export interface RunEvent {
   /**
    * The kind of the event. `'done'`, `'retry'` and `'failed'` end an attempt or a wait: `'retry'` is a failure that
    * another attempt follows. `'spawn'` starts a child. `'recovered'`: another program has taken the run over.
-   * `'answer'` ends an `'update'`. `'fork'` follows the events that a fork has copied.
+   * `'answer'` ends an `'update'`. `'fork'` follows the events that a fork has copied. `'cancelled'` ends a step or a
+   * child that was stopped, such as the loser of a race. `'race'` is the decision of a `run.race`.
    */
   readonly type:
     | 'start'
     | 'done'
     | 'retry'
     | 'failed'
+    | 'cancelled'
+    | 'race'
     | 'spawn'
     | 'signal'
     | 'cancel'
@@ -87,11 +90,13 @@ export interface RunEvent {
   readonly at: WallMillis
   /** The call of the code to which the event belongs. */
   readonly kind?: 'step' | 'undo' | 'sleep' | 'signal' | 'child' | 'until' | 'send'
-  /** The name of the step, the signal, the update or the child's workflow. */
+  /** The name of the step, the signal, the update, the child's workflow, or the winner of a race. */
   readonly name?: string
+  /** The other members of a race. */
+  readonly losers?: readonly string[]
   /** Which use of this name it is, 1 for the first. For a `'signal'`, this names the wait that has taken it. */
   readonly count?: number
-  /** The number of the attempt of a step or an `undo`. */
+  /** The number of the attempt of a step or an `undo`. A cancelled step that never began has none. */
   readonly attempt?: number
   /** When the attempt or the wait began. */
   readonly began?: WallMillis
@@ -227,8 +232,8 @@ export interface TroupeWorkflow<Input = unknown, Result = unknown, Signals = Any
     ...rest: SignalArguments<Signals[Name]>
   ): Promise<RunHandle<Result, Signals>>
   /**
-   * Sends an update to a run, and starts the run with `input` first if it does not exist. Resolves with the answer. The
-   * run stays if it refuses the update.
+   * Sends an update to a run, and starts the run with `input` in the same commit if it does not exist. Resolves with the
+   * answer. The run stays if it refuses the update.
    *
    * @example
    * const total = await troupe.workflow(basket).startAndUpdate('ann', undefined, add, 'tea')

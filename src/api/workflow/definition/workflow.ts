@@ -150,8 +150,8 @@ export interface ChildRunOptions {
    * exists, the parent takes its result, and never cancels it.
    */
   readonly id?: string
-  /** The labels of the child. */
-  readonly labels?: RunLabels
+  /** Changes the labels that the child inherits from its parent. An undefined value removes its label. */
+  readonly labels?: Readonly<Record<string, string | undefined>>
 }
 
 /** The value of a signal, which can be left out if it may be undefined. */
@@ -274,7 +274,7 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown, Rules = unde
   /**
    * Settles as the first of its members does, with that member's name and value. A member is one call of `run`, or a
    * function that uses the `run` that it gets. The race cancels each losing function, step and child like a scope, puts
-   * back the signals that a function has taken, and waits for their `undo`s. A losing wait can be used again.
+   * back the signals that a function has taken, and waits until they are undone. A losing wait can be used again.
    *
    * @example
    * const { name, value } = await run.race({ decided: run.signal('decided'), expired: run.sleep('3d') })

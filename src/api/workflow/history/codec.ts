@@ -26,6 +26,11 @@ const STOPS = ['cancelChild', 'killChild']
 const ROW_BYTES = 48
 /** Precedes the call of a `done` with a large value. Older programs know no such call, so they pause the run. */
 const LARGE = 'large-'
+/**
+ * Version 0.5.0 cannot load a type that it does not know, so these look like an older one, with their type before the
+ * subject. It ignores such a `took`, and pauses the run at such a `done`.
+ */
+const CARRIERS: Partial<Record<RecordType, RecordType>> = { offer: 'took', race: 'took', debt: 'done' }
 
 type Slots<Field> = { readonly [Slot in 'subject' | 'number' | 'time' | 'bytes']?: Field }
 
@@ -42,6 +47,8 @@ const SLOTS: { readonly [Type in RecordType]: Slots<keyof NewRecord<Type>> } = {
   taken: { subject: 'name', number: 'id', bytes: 'value' },
   seen: { subject: 'name', number: 'id', time: 'cameAt' },
   update: { subject: 'name', number: 'id', bytes: 'value' },
+  offer: { subject: 'name', number: 'id', bytes: 'value' },
+  race: { number: 'id', bytes: 'members' },
   answer: { subject: 'name', number: 'id', time: 'isError', bytes: 'value' },
   spawn: { subject: 'call', bytes: 'child' },
   adopt: { subject: 'call', bytes: 'child' },
@@ -55,6 +62,7 @@ const SLOTS: { readonly [Type in RecordType]: Slots<keyof NewRecord<Type>> } = {
   wrote: { subject: 'call', number: 'id', time: 'written' },
   watcher: { subject: 'parent' },
   fork: { bytes: 'origin' },
+  debt: { subject: 'call', bytes: 'origin' },
   cancel: { bytes: 'error' },
   resume: { number: 'id' },
   recovered: { number: 'id' },
@@ -76,6 +84,8 @@ export function rowOf(record: HistoryRecord): Row {
     isFormer,
   }
   if (type === 'cancelChild' || type === 'killChild') return { ...row, type: 'release', number: STOPS.indexOf(type) }
+  const carrier = CARRIERS[type]
+  if (carrier !== undefined) return { ...row, type: carrier, subject: `${type} ${row.subject}` }
   if (type === 'done' && record.large !== undefined) {
     // The zero lets older tools decode these bytes.
     const bytes = new TextEncoder().encode(`\0${record.large.id} ${record.large.bytes}`)
@@ -87,6 +97,8 @@ export function rowOf(record: HistoryRecord): Row {
 
 export function readRecords(bytes: Uint8Array): HistoryRecord[] {
   return readRows(bytes).map((row) => {
+    const carried = row.subject.slice(0, row.subject.indexOf(' ')) as RecordType
+    if (CARRIERS[carried] === row.type) [row.type, row.subject] = [carried, row.subject.slice(carried.length + 1)]
     const isStop = row.type === 'release' && row.subject.startsWith('child ')
     const type = (isStop ? STOPS[row.number] : row.type) as RecordType
     const record: Record<string, unknown> = { type, at: row.at, isFormer: row.isFormer }

@@ -46,7 +46,11 @@ interface Fields {
   /** Stands for a signal or an update of an earlier history. */
   seen: OfRequest & Mailed & { cameAt?: WallMillis }
   update: OfRequest & { value: Uint8Array }
+  /** The update that has come with the start. The code gets it at its beginning, and then owes an `update` or a refusal. */
+  offer: Fields['update']
   answer: OfRequest & { value: Uint8Array; isError: boolean }
+  /** The end of the `run.race` with this number. `members` has their names, the winner first. */
+  race: { id: number; members: Uint8Array }
   spawn: OfCall & { child: Uint8Array }
   /** In a fork: a child of the origin. */
   adopt: Fields['spawn']
@@ -65,6 +69,8 @@ interface Fields {
   watcher: { parent: string }
   /** Follows the records that a fork has copied. */
   fork: { origin: Uint8Array }
+  /** Follows the records of the run `origin`, whose step has finished late. This run only undoes that step. */
+  debt: OfCall & Fields['fork']
   /** With an error that is not empty, the run fails, as at the end of its `timeout`. */
   cancel: { error: Uint8Array }
   resume: { id: number }
@@ -118,7 +124,9 @@ export function isOutcome<Given extends RecordKey>(record: Given): record is Giv
 
 /** Whether the record only notes something that the code has done, and never continues it. */
 export function isInert({ type }: NewRecord): boolean {
-  return type === 'wait' || type === 'answer' || type === 'took' || type === 'rules'
+  return (
+    type === 'wait' || type === 'answer' || type === 'took' || type === 'rules' || type === 'race' || type === 'offer'
+  )
 }
 
 /** A history has each identity once, so a write that is repeated changes nothing. An attempt has only one outcome. */

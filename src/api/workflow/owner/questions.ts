@@ -2,17 +2,19 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { End } from '../history/changes.ts'
-import { checkRoom, notFound, tooLate } from '../history/commands.ts'
+import { changeFor, checkRoom, notFound, tooLate } from '../history/commands.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { RunHistory } from '../history/history.ts'
-import type { SentSignal } from '../history/mail.ts'
+import type { SentSignal, Start } from '../history/mail.ts'
 import type { Replay } from '../replay/replay.ts'
 import { noAnswer, type RequestKind } from '../replay/requests.ts'
 import { enter, needsBreak, type RunHost, replayFor, takeBreak } from '../run/host.ts'
 
 export interface Asked extends SentSignal {
   readonly type: RequestKind
+  /** Starts the run of an update if it does not exist. */
+  readonly start?: Start
 }
 
 /** A wait for the entry of the stream with this offset, or for the end of the run. */
@@ -28,8 +30,10 @@ export function offerUpdate(host: RunHost, asked: Asked, draft: Draft, replay?: 
   const { store } = host
   const { head, id } = draft
   const record = { type: 'update', name: asked.name, id: asked.number } as const
+  const offer = { ...record, type: 'offer', value: asked.value } as const
+  if (head === undefined && asked.start !== undefined) changeFor(asked.start, store, () => draft.add(offer)).plan(draft)
+  if (draft.has(record) || draft.has(offer) || draft.has({ ...record, type: 'answer' })) return undefined
   if (head === undefined) throw notFound(store.nameOf(id))
-  if (draft.has(record) || draft.has({ ...record, type: 'answer' })) return undefined
   checkRoom(record, head, draft, store)
   if (head.state === 'queued') return head
   if (draft.has({ type: 'cancel' })) throw tooLate(record, store.nameOf(id), head)

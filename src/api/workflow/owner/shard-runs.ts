@@ -15,7 +15,7 @@ import type { WorkflowDefinition } from '../definition/workflow.ts'
 import { notFound } from '../history/commands.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { RunHistory } from '../history/history.ts'
-import type { Command } from '../history/mail.ts'
+import type { Command, Start } from '../history/mail.ts'
 import type { RunLog, Writer } from '../history/run-log.ts'
 import { endOf, type RunStore } from '../history/store.ts'
 import { checked } from '../run/checked.ts'
@@ -209,8 +209,10 @@ export class ShardRuns implements Residents, Home {
   }
 
   async #update(request: Request, asked: Asked): Promise<void> {
+    const start =
+      asked.start?.isUnchecked && ((await checked(this.definition, asked.start, this.store.values)) as Start)
     const resident = this.#residentOf(request.id)
-    const outcome = await resident.update(asked, request)
+    const outcome = await resident.update(start ? { ...asked, start } : asked, request)
     const { head, history } = resident.log
     if (outcome !== undefined && 'value' in outcome) return request.resolve(outcome)
     if (!this.#has(request.id)) throw this.#moved(request.id)

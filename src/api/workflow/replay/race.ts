@@ -17,8 +17,10 @@ export interface RacePorts {
   readonly overdue: { readonly until: WallMillis; readonly resolve: () => void }[]
   /** Returns the result of a call that must not go on: its scope is cancelled, or the time is wrong. */
   refusal(method: string, scope: Scope): Promise<never> | undefined
-  /** Cancels a loser, and puts its signals back. Returns a promise if it has steps to undo. */
-  drop(loser: Scope): Promise<unknown> | undefined
+  /** Cancels a loser, and puts its signals back. Returns a promise if it has steps or children to undo. */
+  drop(loser: Scope, member?: Call): Promise<unknown> | undefined
+  /** Marks a race in the history. The winner is the first of these names. */
+  decided(members: readonly string[]): void
 }
 
 interface Member {
@@ -51,9 +53,9 @@ export function race(
   })
   const decided = async (result: unknown): Promise<unknown> => {
     const winner = required(result === functions ? first : members.find(({ call }) => call?.outcome), 'the winner')
-    await Promise.allSettled(
-      members.flatMap((member) => (member.outcome !== winner.outcome && drop(member, ports)) || []),
-    )
+    const losers = members.filter(({ outcome }) => outcome !== winner.outcome)
+    if (parent.cancellation === undefined) ports.decided([winner, ...losers].map(({ name }) => name))
+    await Promise.allSettled(losers.flatMap((loser) => drop(loser, ports) ?? []))
     return ports.refusal('race', parent) ?? { name: winner.name, value: await winner.outcome }
   }
   const racing = members.flatMap(({ call }) => call?.promise ?? [])
@@ -76,7 +78,7 @@ function drop({ call, scope }: Member, ports: RacePorts): Promise<unknown> | und
   if (call === undefined) return scope && ports.drop(scope)
   if (call.isWait || call.work?.isUncancellable === true) return undefined
   call.scope = new Scope(call.scope)
-  return ports.drop(call.scope)
+  return ports.drop(call.scope, call)
 }
 
 function checkedMembers(members: object): (readonly [name: string, member: Call | Part])[] {

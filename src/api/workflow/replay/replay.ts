@@ -27,8 +27,10 @@ import {
   type LargeValue,
   type NewRecord,
   type OutcomeType,
+  RULES_0_6,
   RULES_VERSION,
   recordOf,
+  recordsOf,
 } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
 import { type Calls, NextInput, RunAccess } from './access.ts'
@@ -120,12 +122,17 @@ export class Replay implements Calls {
   /** Whether the next record has ended a wait already. */
   #isLookingAhead = false
   #isCancelled = false
+  #races = 0
+  /** The update that has come with the start, until the code gets it. */
+  #offer: HistoryRecord<'offer'> | undefined
 
   constructor(ports: ReplayPorts) {
     this.#ports = ports
     this.definition = ports.definition
     this.values = ports.values
-    this.id = ports.id
+    const [debt] = recordsOf(ports.history.records, 'debt')
+    this.id = debt === undefined ? ports.id : String(ports.values.decode(debt.origin))
+    this.#offer = recordsOf(ports.history.records, 'offer')[0]
     this.version = ports.head.version
     this.calls = new OpenCalls(ports.history)
     this.open = this.calls.open
@@ -224,7 +231,13 @@ export class Replay implements Calls {
       const looking = this.rules.look?.()
       if (looking !== undefined) await looking
       this.rules.endActivation(record, this.hasCodeEnded && this.#protected.size === 0)
-    } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.rules.frozen?.revive())
+    } while (
+      this.#giveOffer() ||
+      this.#giveSignal() ||
+      this.#meetCondition() ||
+      this.undoing.beginNext() ||
+      this.rules.frozen?.revive()
+    )
     // A loop of waits that are over at once must not keep the record from the code.
     if (due === undefined) this.calls.time()
     this.#activity = 'idle'
@@ -347,12 +360,20 @@ export class Replay implements Calls {
   }
 
   /** The end of the run, or of a scope around the race, deals with its losers. */
-  drop(loser: Scope): Promise<unknown> | undefined {
+  drop(loser: Scope, member?: Call): Promise<unknown> | undefined {
     if (loser.cancellation !== undefined || !this.isInActivation('race', loser)) return undefined
+    const isNew = this.#ports.history.rules >= RULES_0_6
+    if (isNew && member !== undefined) this.undoing.move(member)
     loser.isLoser = true
     const undone = this.cancel(loser).catch(() => {})
     for (const putBack of loser.onLoss ?? []) putBack()
-    return this.undoing.concerns(loser) ? undone : undefined
+    return this.undoing.concerns(loser, isNew) ? undone : undefined
+  }
+
+  /** A stored run of an earlier version would mark its past races at the end of its history. */
+  decided(members: readonly string[]): void {
+    if (this.#ports.history.rules >= RULES_0_6)
+      this.#owe({ type: 'race', id: ++this.#races, members: this.values.encodeOwn(members) })
   }
 
   answered(answer: NewRecord<'answer'>): void {
@@ -444,9 +465,29 @@ export class Replay implements Calls {
     else if (type === 'resume') this.undoing.resume()
     else if (type === 'taken') this.rules.doubt(record)
     else if (type === 'fork') this.#disown()
-    else if (type === 'update')
-      this.#ports.enter(() => this.requests.take(record) || this.#diverge(`update '${record.name}'`))
+    else if (type === 'debt') this.#undoOnly(record.call)
+    else if (type === 'update' && !this.#ports.history.has({ ...record, type: 'offer' })) this.#update(record)
     else if (type === 'signal') this.calls.inbox.put({ signal: record, position: this.position })
+  }
+
+  #update(update: NewRecord<'update'>): void {
+    this.#ports.enter(() => this.requests.take(update) || this.#diverge(`update '${update.name}'`))
+  }
+
+  /** The update waits for its handler while steps run. The verdict is stored, so a changed validator cannot alter a replay. */
+  #giveOffer(): boolean {
+    const offer = this.#offer
+    if (offer === undefined || !this.hasBegun) return false
+    if (!this.requests.handles(offer.name) && [...this.open.values()].some(({ work }) => work)) return false
+    this.#offer = undefined
+    const { history } = this.#ports
+    this.#ports.enter(() => {
+      const stored = history.find({ ...offer, type: 'update' }) ?? history.find({ ...offer, type: 'answer' })
+      const verdict = stored ?? this.requests.verdictOn(offer)
+      this.#owe(verdict)
+      if (verdict.type === 'update') this.#update(verdict)
+    })
+    return true
   }
 
   /** Returns a wait whose time was over before this record. */
@@ -479,6 +520,18 @@ export class Replay implements Calls {
   #disown(): void {
     this.undoing.disown()
     for (const call of this.open.values()) if (call.kind === 'undo') this.#close(call).resolve(undefined)
+  }
+
+  /** The origin of a debt does everything else, so the code gets nothing more. */
+  #undoOnly(key: string): void {
+    const step = this.#callOf(key)
+    for (const call of this.calls.within(this.#root)) if (call !== step) this.calls.close(call)
+    this.undoing.disown()
+    this.undoing.scopes.clear()
+    this.#protected.clear()
+    this.#state = { name: 'running' }
+    this.#isCancelled = true
+    void this.#unwind(step?.scope.cancellation?.error ?? this.mark(this.#root, 'a step'))
   }
 
   #meetCondition(): boolean {

@@ -6,7 +6,7 @@ import { type StandardSchema, validate } from '../../data/schema.ts'
 import { isPromise } from '../../data/waiting.ts'
 import { handlerFailure } from '../../message/failure-record.ts'
 import type { End } from '../history/changes.ts'
-import type { HistoryRecord, NewRecord } from '../history/record.ts'
+import type { NewRecord } from '../history/record.ts'
 import { hasCode, type RunValues } from '../history/values.ts'
 
 export type RequestKind = 'update' | 'query'
@@ -66,14 +66,29 @@ export class Requests {
     }
   }
 
+  handles(update: string): boolean {
+    return this.#handlers.has(`update '${update}'`)
+  }
+
+  /** Accepts or refuses the update that has come with the start. */
+  verdictOn({ name, id, value }: NewRecord<'offer'>): NewRecord<'update' | 'answer'> {
+    const update = { type: 'update', name, id, value } as const
+    try {
+      const end = this.consider('update', name, value)
+      return end.state === 'completed' ? { ...update, value: end.value } : answerRecord(update, end)
+    } catch (error) {
+      return answerRecord(update, { state: 'failed', value: this.#ports.values.encodeError(error) })
+    }
+  }
+
   /** Gives a stored update to its handler. Returns false if the code has none. */
-  take(update: HistoryRecord<'update'>): boolean {
+  take(update: NewRecord<'update'>): boolean {
     const handler = this.#handlers.get(`update '${update.name}'`)
     if (handler !== undefined) void this.#answer(update, handler)
     return handler !== undefined
   }
 
-  async #answer(update: HistoryRecord<'update'>, { answer }: Handler): Promise<void> {
+  async #answer(update: NewRecord<'update'>, { answer }: Handler): Promise<void> {
     const { values } = this.#ports
     let end: End
     this.unanswered++

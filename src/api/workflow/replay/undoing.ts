@@ -46,10 +46,18 @@ export class Undoing {
     if (work?.undo !== undefined) this.#undoable.push({ call: { key, name, scope }, work, value })
   }
 
-  /** Whether a scope has steps with an `undo`, which are done or under way. */
-  concerns(scope: Scope): boolean {
-    const open = [...this.#ports.open.values()].filter(({ work }) => work?.undo !== undefined)
-    return [...this.#undoable.map(({ call }) => call), ...open].some((call) => call.scope.isIn(scope))
+  /** Lets a step that is done follow its call into another scope. */
+  move(call: Call): void {
+    const step = this.#undoable.findLast((each) => each.call.key === call.key)
+    if (step !== undefined) step.call.scope = call.scope
+  }
+
+  /** Whether a scope has steps with an `undo`, done or under way. With `isDeep`, children and inner undoings count too. */
+  concerns(scope: Scope, isDeep = false): boolean {
+    const open = [...this.#ports.open.values()].filter(({ work, child }) => work?.undo ?? (isDeep && child))
+    const undone = [...this.scopes].flatMap(([other, begin]) => (isDeep && begin === undefined ? other : []))
+    const calls = [...this.#undoable.map(({ call }) => call), ...open]
+    return [...calls.map((call) => call.scope), ...undone].some((other) => other.isIn(scope))
   }
 
   /** Forgets the steps so far, which belong to the origin of a fork. */
@@ -88,13 +96,13 @@ export class Undoing {
   }
 
   #undo(step: Undoable, scope: Scope, cause: Uint8Array): Promise<boolean> {
-    return this.#ports.beginUndo(step.call.name, new Scope(scope, true), this.workOf(step, cause)).then(
+    return this.#ports.beginUndo(step.call.name, new Scope(scope, true), this.#workOf(step, cause)).then(
       () => true,
       () => false,
     )
   }
 
-  workOf({ call, work, value }: Undoable, cause: Uint8Array): Work {
+  #workOf({ call, work, value }: Undoable, cause: Uint8Array): Work {
     const undo = (bytes: Uint8Array, context: UndoContext): unknown =>
       work.undo?.(this.#ports.values.decode(bytes) as never, context)
     return {

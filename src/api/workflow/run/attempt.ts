@@ -21,6 +21,7 @@ import type { UndoContext } from '../definition/workflow.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
 import { derived, hasCode } from '../history/values.ts'
 import type { Call, Work } from '../replay/call.ts'
+import { givenUp } from './children.ts'
 import { Output, type OutputPorts } from './output.ts'
 import { OwnCommit, type OwnCommitPorts } from './own-commit.ts'
 
@@ -35,19 +36,21 @@ export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
   readonly run: { readonly name: string; readonly id: string }
   /** Holds the other steps of the run's key, or of its workflow. */
   hold(asked: SlowDown): Promise<void>
-  /** Commits effects without a record of the run. */
-  commitAlone(effects: readonly TransactionEffect[]): Promise<void>
+  labels(): Record<string, string>
+  /** Commits the result and the effects of a step. Rejects with the error of `check`, when the code has seen all records. */
+  commit(record: Done, effects: readonly TransactionEffect[], check: () => void): Promise<void>
+  /** Commits the effects of an abandoned step together with the debt of its `undo`. */
+  commitLate(record: Done, effects: readonly TransactionEffect[]): Promise<void>
 }
 
-type Attempted = Pick<Call, 'key' | 'kind' | 'name' | 'work' | 'attempts' | 'spared' | 'mayHaveBegun'>
 type Done = NewRecord<'done'>
 /** The fields that each record of an attempt has. */
 type Begun = Required<Pick<Done, 'call' | 'attempt' | 'began'>>
 
 export class StepAttempt {
-  readonly call: Attempted
-  /** Set for a step with an `undo` that a cancellation has abandoned. Resolves with its result if it finishes after all. */
-  lateResult: Promise<Uint8Array | undefined> | undefined
+  readonly call: Call
+  /** Set for a step with an `undo` that a cancellation has abandoned. Rejects if it finishes, and its debt cannot be stored. */
+  lateEnd: Promise<void> | undefined
   /** Wraps what the attempt has thrown. */
   failure: { readonly error: unknown } | undefined
   readonly #ports: AttemptPorts
@@ -76,7 +79,7 @@ export class StepAttempt {
   #way: 'own' | 'effects' | undefined
   #hasReturned = false
 
-  constructor(ports: AttemptPorts, call: Attempted, work: Work) {
+  constructor(ports: AttemptPorts, call: Call, work: Work) {
     this.#ports = ports
     this.call = call
     this.#work = work
@@ -129,6 +132,7 @@ export class StepAttempt {
       throw new TroupeError('UNSUPPORTED', `the \`commit\` of ${title} needs PostgreSQL: return the result instead`)
     if (!this.#isWorking || this.#late !== undefined)
       throw new TroupeError('FENCED', `this attempt of ${title} is over: roll its transaction back`)
+    this.#checkWanted()
     this.choose('own')
     await own.store(this.#encode(result, RUN_VALUE_LIMIT_BYTES), this.signal)
     return result
@@ -183,7 +187,7 @@ export class StepAttempt {
       await this.#unlessLate('attempt', working)
     } catch (error) {
       const failing = this.#failed(error, begun)
-      if (this.#goesOn) this.#abandon(failing, working)
+      if (this.#goesOn) this.#abandon(failing, working, async () => (isCommitted ? undefined : commit([])))
       return await failing
     } finally {
       this.#end()
@@ -196,14 +200,15 @@ export class StepAttempt {
     return { type: 'done', call, attempt, began, value: this.#value }
   }
 
-  #abandon(failing: Promise<unknown>, working: Promise<unknown>): void {
+  #abandon(failing: Promise<unknown>, working: Promise<unknown>, commit: () => Promise<void>): void {
     const key = { type: 'failed', call: this.call.key, attempt: this.#recorded } as const
     const isFailed = (): boolean => this.#ports.log.history.find(key)?.type === 'failed'
     this.#isAbandoned = failing.then(isFailed, isFailed)
-    this.lateResult = Promise.all([this.#isAbandoned, working]).then(
-      ([isAbandoned]) => (isAbandoned ? this.#value : undefined),
-      () => undefined,
-    )
+    this.lateEnd = Promise.allSettled([this.#isAbandoned, working]).then(async ([, outcome]) => {
+      if (!(await this.#isAbandoned) || !this.#hasReturned) return
+      if (outcome.status === 'rejected') throw outcome.reason
+      await commit()
+    })
   }
 
   #end(): void {
@@ -228,6 +233,8 @@ export class StepAttempt {
       this.#ports.warn(`${title} begins again: ${log?.describe(error)}`)
       return false
     }
+    // `around` must also hear of an attempt that fails after its function has returned, or while that goes on.
+    if (this.#hasReturned || this.#goesOn) void this.#surround(() => Promise.reject(error))?.catch(() => {})
     const record = await this.#failureOf(error, base)
     await (record.type === 'failed' && own !== undefined ? own.fail(record) : this.#ports.record(record))
     return true
@@ -242,13 +249,14 @@ export class StepAttempt {
       throw new TroupeError('TOO_LARGE', message)
     }
     for (;;) {
-      // The `undo` of an abandoned step reverses these effects too.
-      if (this.#isAbandoned !== undefined && (await this.#isAbandoned)) return this.#ports.commitAlone(effects)
-      if (this.#late !== undefined) throw this.#late
+      const isLate = this.#isAbandoned !== undefined && (await this.#isAbandoned)
+      if (this.#late !== undefined && !isLate) throw this.#late
       try {
-        return await this.#ports.record(record, effects)
+        if (isLate) return await this.#ports.commitLate(record, effects)
+        return await this.#ports.commit(record, effects, () => this.#checkWanted())
       } catch (error) {
-        if (!isTroupeError(error, 'FULL') || this.#abortion !== undefined || this.#ports.isLeaving()) throw error
+        const isOver = isLate ? this.#ports.parts.closed.aborted : (this.#abortion ?? this.#ports.isLeaving())
+        if (!isTroupeError(error, 'FULL') || isOver) throw error
         this.#ports.warn(`${title} waits with its commit: ${this.#ports.parts.log?.explain(error)}`)
       }
       await pause(this.#ports.parts, withJitter(FULL_PAUSE_MS, this.#ports.parts.random))
@@ -260,14 +268,15 @@ export class StepAttempt {
     const { parts, log } = this.#ports
     this.#checkRepeat()
     const began = parts.clock.now()
-    let result: unknown
+    const work = (): unknown => this.#runFunction(new Context(this, transaction))
     this.#isWorking = true
+    this.#hasReturned = false
     this.#beatAt = began
     if (this.#work.heartbeatTimeout < Number.POSITIVE_INFINITY) this.#watchHeart()
     if (log.history.latest('wrote', key) !== undefined) this.output?.repeat()
     try {
-      result = this.#runFunction(new Context(this, transaction))
-      if (isPromise(result)) result = await this.#unlessLate('work', result)
+      const working = this.#surround(work) ?? work()
+      if (isPromise(working)) await working
     } finally {
       this.#isWorking = false
       this.#spentMs += Math.max(LOST.leastMs, parts.clock.now() - began)
@@ -276,16 +285,34 @@ export class StepAttempt {
     }
     this.#hasReturned = true
     this.#leaveToOwn()
-    this.#value = this.#encode(result, this.#ports.results.limit)
   }
 
+  /** Also fails at a timeout, and for a result that cannot be stored, so that `around` hears of both. */
   #runFunction(context: Context): unknown {
-    const { parts, run, log } = this.#ports
-    if (parts.around === undefined) return this.#work.run(context)
-    const labels = Object.fromEntries(log.head?.labels.map(({ name, value }) => [name, value]) ?? [])
+    if (this.#late !== undefined && !this.#goesOn) throw this.#late
+    const keep = (result: unknown): unknown => {
+      if (this.#way === 'own') return result
+      this.#checkWanted()
+      this.#value = this.#encode(result, this.#ports.results.limit)
+      return result
+    }
+    const result = this.#work.run(context)
+    return isPromise(result) ? this.#unlessLate('work', result).then(keep) : keep(result)
+  }
+
+  /** Returns undefined if the program has no `around`. */
+  #surround(code: () => unknown): Promise<unknown> | undefined {
+    const { parts, run } = this.#ports
+    if (parts.around === undefined) return undefined
     const kind = this.call.kind === 'undo' ? 'undo' : 'step'
-    const work = { kind, ...run, step: this.call.name, attempt: this.number, labels } as const
-    return surround(parts.around, work, () => this.#work.run(context))
+    const work = { kind, ...run, step: this.call.name, attempt: this.number, labels: this.#ports.labels() } as const
+    return surround(parts.around, work, code)
+  }
+
+  /** Nothing would reverse the effects of a cancelled step that has no `undo`. */
+  #checkWanted(): void {
+    if (this.call.scope.cancellation !== undefined && this.#work.undo === undefined)
+      throw new TroupeError('CANCELLED', `${callTitle(this.call.key)} has no \`undo\`, so it commits nothing`)
   }
 
   /** After `commit`, only the engine knows the outcome. The attempt has this error unless it finds its result there. */
@@ -352,6 +379,8 @@ export class StepAttempt {
     const asked = slowDownOf(error)
     // The hold comes before the record, which gives the step's place to the next one.
     if (asked !== undefined) await this.#ports.hold(asked)
+    if (this.call.scope.cancellation !== undefined)
+      return { ...base, type: 'failed', error: values.encodeError(givenUp(this.call, base.attempt, error)) }
     const isLast = this.#isFinal || (asked === undefined && this.number >= this.#work.maxAttempts)
     const pause = isLast ? 'reject' : (asked?.holdMs ?? (await decide(this.#work.retry, error, this.number, parts)))
     if (pause === 'reject') return { ...base, type: 'failed', error: values.encodeError(error) }

@@ -1,14 +1,16 @@
 /** Serves the calls of a run that concern other runs: starts and stops children, and sends signals. */
 
+import { defined } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { GRACE_MS, STARTED_KEEP_MS } from '../definition/limits.ts'
 import { stopChild } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
-import { type Head, hasEnded, type Parent } from '../history/head.ts'
+import { type Head, hasEnded, NONE, type Parent } from '../history/head.ts'
+import { type LabelChange, relabelled } from '../history/labels.ts'
 import type { Start } from '../history/mail.ts'
-import { callTitle, type NewRecord } from '../history/record.ts'
+import { callTitle, type NewRecord, RULES_0_6 } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { derived } from '../history/values.ts'
 import type { Call, ChildStart, Message } from '../replay/call.ts'
@@ -24,10 +26,11 @@ export interface ChildPorts {
   readonly host: RunHost
   readonly log: RunLog
   readonly head: Head
+  labels(): Record<string, string>
   change(plan: (draft: Draft) => void): Promise<void>
   /** Counts a call as busy until this work has ended. */
   during(call: Call, work: Promise<unknown>): void
-  fail(call: Call, error: TroupeError): Promise<void>
+  giveUp(call: Call): Promise<void>
 }
 
 export class Children {
@@ -51,9 +54,9 @@ export class Children {
     const spawn = history.children.get(key)
     if (call.isBusy) return NEVER
     if (message !== undefined && this.isOwed(call)) ports.during(call, this.#send(call, message))
-    else if (spawn === undefined && stop !== undefined) ports.during(call, ports.fail(call, givenUp(call)))
+    else if (spawn === undefined && stop !== undefined) ports.during(call, ports.giveUp(call))
     else if (child === undefined) return NEVER
-    else if (spawn === undefined) ports.during(call, this.#spawn(call, child))
+    else if (spawn === undefined) ports.during(call, this.#spawn(call, child, this.#startOf(key, child)))
     else if (stop === undefined) return NEVER
     else if (!history.has({ type: 'cancelChild', call: key }))
       ports.during(
@@ -70,30 +73,33 @@ export class Children {
     return this.#ports.change((draft) => draft.addWith({ type: 'sent', call: key }, { workflow, key: id, mail }, value))
   }
 
-  async #spawn({ key, name }: Call, child: ChildStart): Promise<void> {
+  async #spawn({ key, name }: Call, child: ChildStart, start: Start): Promise<void> {
     const { host, log } = this.#ports
     const { id, isDetached } = child
     const value = host.store.values.encode(isDetached ? id : { workflow: name, id }, 'a child')
     const record: NewRecord = isDetached
       ? { type: 'done', call: key, attempt: 0, value }
       : { type: 'spawn', call: key, child: value }
-    const mail = { ...this.#startOf(key, child), isUnchecked: true }
+    const mail = { ...start, isUnchecked: true }
     const { history } = log
     await this.#ports.change((draft) => draft.addWith(record, { workflow: name, key: id, mail }, child.input))
-    if (history.has(record) && host.runsOf(child.definition).programs === 0) await this.#store(key, child)
+    if (history.has(record) && host.runsOf(child.definition).programs === 0) await this.#store(child, start)
   }
 
   /** Stores a child whose message no program takes, so that people can list and kill it. The message reports a refusal. */
-  async #store(key: string, child: ChildStart): Promise<void> {
+  async #store(child: ChildStart, given: Start): Promise<void> {
     const runs = this.#ports.host.runsOf(child.definition)
-    await checked(child.definition, this.#startOf(key, child), runs.store.values)
+    await checked(child.definition, given, runs.store.values)
       .then((start) => runs.send(child.id, start, NO_OPTIONS))
       .catch(() => {})
   }
 
   /** The nonce follows from the call, so the child has the same idempotency keys if a restore repeats its start. */
-  #startOf(key: string, { input, labels, isDetached, isAdopted }: ChildStart): Start {
+  #startOf(key: string, { input, labels: own = NONE, isDetached, isAdopted }: ChildStart): Start {
     const { nonce, trace } = this.#ports.head
+    const inherited = this.#ports.log.history.rules >= RULES_0_6 ? Object.entries(this.#ports.labels()) : []
+    // Too many labels make this run stuck, whereas a refused start would fail it.
+    const labels = relabelled(NONE, [...inherited, ...own]).map(({ name, value }): LabelChange => [name, value])
     const parent = isDetached ? undefined : this.#parentOf(key)
     return { type: 'start', input, labels, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce: derived(nonce, key) }
   }
@@ -119,20 +125,22 @@ export class Children {
     const isAlone = runs.programs === 0
     if (isAlone) {
       // A program that comes later must not begin a step of the child.
-      await this.#store(call.key, child)
+      await this.#store(child, this.#startOf(call.key, child))
       await runs.send(child.id, { type: 'cancel', number: 0, by: nonce }, NO_OPTIONS).catch(() => {})
     }
     const { head } = (await runs.store.readHead(child.id, NO_OPTIONS).catch(() => undefined)) ?? {}
     const isOfOther = head !== undefined && head.parent?.nonce !== nonce
     const hasReported = head !== undefined && !isOfOther && hasEnded(head)
-    if (isOfOther || (isOverdue && ((isAlone && !hasReported) || head?.state === 'paused')))
-      await this.#ports.fail(call, givenUp(call))
+    const isHalted = (isAlone && !hasReported) || head?.state === 'paused'
+    // A race waits for the undoing of a child that has begun, unless its own run is cancelled.
+    const { path } = call.scope
+    const isAwaited = Boolean(head?.version) && path.some(({ isLoser }) => isLoser) && path.at(-1)?.own === undefined
+    if (isOfOther || (isOverdue && isHalted && !isAwaited)) await this.#ports.giveUp(call)
   }
 }
 
-export function givenUp({ key }: Call): TroupeError {
-  return new TroupeError(
-    'CANCELLED',
-    `${callTitle(key)} was given up, because it is cancelled or its run is being undone`,
-  )
+/** The end of a call that is stopped. `attempts` counts those that have begun, and lets the history say "cancelled". */
+export function givenUp({ key }: Pick<Call, 'key'>, attempts = 0, cause?: unknown): TroupeError {
+  const message = `${callTitle(key)} was given up, because it is cancelled or its run is being undone`
+  return new TroupeError('CANCELLED', message, { details: { attempts }, ...defined({ cause }) })
 }

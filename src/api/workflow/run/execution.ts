@@ -29,7 +29,7 @@ import {
   recordsOf,
   type StreamEntry,
 } from '../history/record.ts'
-import type { RunLog } from '../history/run-log.ts'
+import type { CodeView, RunLog } from '../history/run-log.ts'
 import { LargeResults } from '../large/results.ts'
 import { NextInput } from '../replay/access.ts'
 import type { Call, Work } from '../replay/call.ts'
@@ -38,8 +38,8 @@ import { activate, gatesOf, hasLimits, keyOf, renew, timeoutOf } from './activat
 import { type AttemptPorts, StepAttempt } from './attempt.ts'
 import { checkedInput } from './checked.ts'
 import { Children, givenUp } from './children.ts'
+import { storeDebt } from './debt.ts'
 import { enter, needsBreak, type RunHost, replayFor, takeBreak } from './host.ts'
-import { undoLate } from './late-undo.ts'
 import { OwnCommit } from './own-commit.ts'
 
 /** The pause before a step begins again that the runtime has kept from its work. */
@@ -127,13 +127,15 @@ export class Execution {
     })
     this.#ports = {
       parts,
-      run: { name: definition.name, id },
+      run: { name: definition.name, id: this.replay.id },
       values: this.replay.values,
       log,
       change: (plan) => this.#change(plan),
       hold: (asked) => this.#hold(asked),
       readStream: () => this.#readStream(),
-      commitAlone: async (effects) => void (await store.commit(id, effects, { timeout: Number.POSITIVE_INFINITY })),
+      labels: () => this.#presentLabels(),
+      commit: (record, effects, check) => this.#commit(record, effects, check),
+      commitLate: (record, effects) => storeDebt(host, { head, history, log }, record, effects),
       source: `${definition.name}/${head.nonce.toString(36)}`,
       results,
       isLeaving,
@@ -184,7 +186,8 @@ export class Execution {
       head: this.#head,
       change: (plan) => this.#change(plan),
       during: (call, work) => this.#during(call, work),
-      fail: (call, error) => this.#fail(call, error),
+      giveUp: (call) => this.#giveUp(call),
+      labels: () => this.#presentLabels(),
     })
     return this.#served
   }
@@ -290,10 +293,12 @@ export class Execution {
   }
 
   #serveStep(call: Call, work: Work, survey: Survey): void {
-    const isStopped = this.replay.stopOf(call) !== undefined
+    const { cancellation } = call.scope
+    // An attempt that a crash has interrupted runs again, unless nothing could come of its result.
+    const isRepeated = call.mayHaveBegun && (cancellation === undefined || work.undo !== undefined)
     if (call.isBusy) survey.isActive = true
-    else if (isStopped && !(call.mayHaveBegun && this.#hasPlace(call)))
-      this.#during(call, this.#fail(call, givenUp(call)))
+    else if (this.replay.stopOf(call) !== undefined && !(isRepeated && this.#hasPlace(call)))
+      this.#during(call, this.#giveUp(call))
     else if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
     else if (!this.#hasPlace(call)) this.#askForPlace(call)
     else {
@@ -301,7 +306,6 @@ export class Execution {
       if (!this.#host.mayBegin(this.#log.id)) survey.wakeAt = Math.min(survey.wakeAt, survey.now + RETRY_DELAY_MS)
       else if (this.#log.head?.state === 'running') this.#attempt(call, work).catch((error) => this.#broke(error))
     }
-    const { cancellation } = call.scope
     if (cancellation !== undefined) this.#attempts.get(call)?.cancel(() => this.replay.errorOf(cancellation.error))
   }
 
@@ -344,7 +348,10 @@ export class Execution {
       if (this.#attempts.get(call) === attempt) this.#attempts.delete(call)
       this.#done()
     }
-    if (attempt.lateResult !== undefined) void this.#undoLate(call, work, attempt.lateResult)
+    attempt.lateEnd?.catch((error: unknown) => {
+      const why = `has finished after its cancellation, and is not undone (${this.#host.parts.log?.describe(error)})`
+      this.#host.observer.warn(id, 'UNDO_FAILED', `${callTitle(call.key)} ${why}: undo it yourself`)
+    })
     if (isRecorded) return
     await pause(this.#host.parts, withJitter(RETRY_DELAY_MS, this.#host.parts.random))
     call.isBusy = false
@@ -359,16 +366,6 @@ export class Execution {
     if (!hasLimits(definition.options.steps)) return warn('to hold others, give the workflow a limit in `steps`')
     const gate = stepsGate(scope === 'key' ? keyOf(definition, () => this.replay.input) : undefined)
     await hold(parts, definition.name, gate, holdMs).catch((error: unknown) => warn(`${parts.log?.explain(error)}`))
-  }
-
-  async #undoLate(call: Call, work: Work, result: Promise<Uint8Array | undefined>): Promise<void> {
-    const [value, { id }] = [await result, this.#log]
-    if (value === undefined || this.#log.head?.state === 'killed') return
-    const undo = this.replay.undoing.workOf({ call, work, value }, call.scope.cancellation?.error ?? NO_BYTES)
-    const failed = (error: unknown): string => `${this.#host.parts.log?.describe(error)}`
-    const why = await enter(this.#host, id, () => undoLate(this.#ports, call, undo)).catch(failed)
-    const message = `${callTitle(call.key)} has finished after its cancellation, and is not undone (${why}): undo it yourself`
-    if (why !== undefined) this.#host.observer.warn(id, 'UNDO_FAILED', message)
   }
 
   async #readStream(): Promise<readonly StreamEntry[]> {
@@ -387,30 +384,50 @@ export class Execution {
     work.then(ended, (error: unknown) => this.#broke(error))
   }
 
-  /** Commits the failure of a call that has no attempt. */
-  #fail({ key: call, work, attempts, began, mayHaveBegun }: Call, cause: TroupeError): Promise<void> {
-    const error = this.replay.values.encodeError(cause)
-    const record = { type: 'failed', call, attempt: work === undefined ? 0 : attempts + 1, began, error } as const
-    const own = work !== undefined && (attempts > 0 || mayHaveBegun) ? OwnCommit.of(this.#ports, call) : undefined
-    return own?.fail(record) ?? this.#record(record)
+  /** Commits the end of a stopped call that has no attempt. */
+  #giveUp(call: Call): Promise<void> {
+    const { key, work, attempts, mayHaveBegun } = call
+    const own = work !== undefined && (attempts > 0 || mayHaveBegun) ? OwnCommit.of(this.#ports, key) : undefined
+    return own?.fail(this.#stopRecord(call)) ?? this.#record(this.#stopRecord(call))
+  }
+
+  #stopRecord(call: Call): NewRecord<'failed'> {
+    const { key, work, attempts, began, mayHaveBegun } = call
+    const error = this.replay.values.encodeError(givenUp(call, work && attempts + Number(mayHaveBegun)))
+    return { type: 'failed', call: key, attempt: work === undefined ? 0 : attempts + 1, began, error }
   }
 
   #record(record: NewRecord<OutcomeType>, effects?: readonly TransactionEffect[]): Promise<void> {
+    return this.#write((draft) => this.#add(draft, record, effects), effects !== undefined)
+  }
+
+  /** The code first sees each record and deadline before the end of the step, because one of them may cancel it. */
+  #commit(record: NewRecord<'done'>, effects: readonly TransactionEffect[], check: () => void): Promise<void> {
+    const at = Math.floor(this.#now())
+    const plan = (draft: Draft): void => {
+      if (draft.has(record)) return
+      draft.isPartial = this.addOverdue(draft, at)
+      if (draft.isPartial) return
+      check()
+      // A deadline that has passed since then must not come before the record.
+      this.#add(draft, this.replay.calls.dueAt(draft.now) === undefined ? record : { ...record, at }, effects)
+    }
+    return this.#write(plan, true, { catchUp: () => this.catchUp(), mayJoin: () => false })
+  }
+
+  #add(draft: Draft, record: NewRecord<OutcomeType>, effects?: readonly TransactionEffect[]): void {
     const { values } = this.replay
     const { call } = record
-    const plan = (draft: Draft): void => {
-      if (!draft.add(record)) return
-      if (effects !== undefined) draft.effects = effects
-      if (record.type === 'failed' && draft.history.latest('wrote', call) !== undefined)
-        draft.stream([{ type: 'repeat', call, nonce: this.#head.nonce, value: values.summaryOf(record.error) }])
-      release(draft, call, values)
-      activate(draft, this.#host.definition, values)
-    }
-    return this.#write(plan, effects !== undefined)
+    if (!draft.add(record)) return
+    if (effects !== undefined) draft.effects = effects
+    if (record.type === 'failed' && draft.history.latest('wrote', call) !== undefined)
+      draft.stream([{ type: 'repeat', call, nonce: this.#head.nonce, value: values.summaryOf(record.error) }])
+    release(draft, call, values)
+    activate(draft, this.#host.definition, values)
   }
 
   /** Drops a change that comes after the end of the run, or of this execution. */
-  #write(plan: (draft: Draft) => void, isAlone = false): Promise<void> {
+  #write(plan: (draft: Draft) => void, isAlone = false, code?: CodeView): Promise<void> {
     const isCurrent = ({ head, history }: Draft): boolean =>
       !this.isOver && history === this.history && head !== undefined && !hasEnded(head)
     const planned = (draft: Draft): void => {
@@ -418,7 +435,7 @@ export class Execution {
       if (this.history.hasSignals) this.#countUnread(draft)
       plan(draft)
     }
-    return this.#log.write({ plan: planned, isAlone })
+    return this.#log.write({ plan: planned, isAlone, code })
   }
 
   #change(plan: (draft: Draft) => void): Promise<void> {
@@ -455,6 +472,9 @@ export class Execution {
       if (cancellation === undefined && draft.has({ type: 'cancel' })) return
       if (progress.length > 0) draft.change({ progress })
       if (labels !== undefined) draft.change({ labels })
+      // The end does not wait for the losers of races, so they get their records now.
+      for (const call of this.replay.open.values())
+        if (call.work && call.scope.cancellation && !draft.isFull) this.#add(draft, this.#stopRecord(call))
       plan(draft)
     }, true)
   }
@@ -577,6 +597,12 @@ export class Execution {
       if (this.#isStopping) return undefined
       throw error
     }
+  }
+
+  /** The labels with the changes that the code has made, and that the head may lack. */
+  #presentLabels(): Record<string, string> {
+    const labels = this.#labels() ?? this.#log.head?.labels ?? []
+    return Object.fromEntries(labels.map(({ name, value }) => [name, value]))
   }
 
   #stateOf(isActive: boolean): RunState {

@@ -140,7 +140,7 @@ function* checkChildren({ state, events }: FoundRun, runs: readonly FoundRun[]):
     const { id } = value as { readonly id: string }
     const child = runs.find((run) => run.id === id)
     const ends = events.filter((each) => each.kind === 'child' && each.count === count && each.type !== 'spawn')
-    const heard = ends.map(({ type }) => type).join()
+    const heard = ends.map(({ type }) => (type === 'cancelled' ? 'failed' : type)).join()
     const isHeard = child !== undefined && heard === (child.state === 'completed' ? 'done' : 'failed')
     // A killed run hears nothing more, and its child may never begin.
     const isRight = isHeard || (heard === '' && state === 'killed')

@@ -62,12 +62,15 @@ describe('a step that a cancellation has abandoned', () => {
     expect(stage.done).toEqual([])
   })
 
-  test('is named in the log if its `undo` fails for good', async () => {
-    await abandon(stage.effect('booked', 30_000), failing('closed'))
-    expect(stage.warnings.at(-1)).toMatchObject({
-      code: 'UNDO_FAILED',
-      message: expect.stringMatching(/'book'.*not undone \(Error at \S+\)/),
-    })
+  test('leaves a stuck run if its `undo` fails for good, which can be resumed', async () => {
+    let undo: () => unknown = failing('closed')
+    const troupe = await abandon(stage.effect('booked', 30_000), () => undo())
+    const [debt] = await all(troupe.workflows.list({ state: 'stuck' }))
+    expect(debt).toMatchObject({ id: expect.stringMatching(/^a\/undo-/), error: { message: 'closed' } })
+    undo = stage.effect('undo')
+    const run = troupe.workflow('w').run(debt?.id ?? '')
+    await stage.tell(run.resume())
+    expect([await statesOf(run), stage.done]).toEqual([['cancelled'], ['booked', 'undo']])
   })
 })
 
@@ -215,7 +218,7 @@ describe('an update', () => {
     await stage.world.pass(3000)
     await stage.tell(troupe.workflow(counter).run('c').cancel())
     await stage.tell(first.signal('end'))
-    expect(await stage.tell(updates)).toMatchObject([{ value: 6 }, { reason: { code: 'CONFLICT' } }])
+    expect(await stage.tell(updates)).toMatchObject([{ value: 6 }, { reason: { code: 'ABORTED' } }])
   })
 })
 

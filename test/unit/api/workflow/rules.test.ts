@@ -247,7 +247,7 @@ describe('every limit ends what it limits', () => {
 
   test.each([
     [{}, 'others kept changing'],
-    [{ timeout: 1000 }, '`attemptTimeout` of 1000 ms'],
+    [{ attemptTimeout: 1000 }, '`attemptTimeout` of 1000 ms'],
   ])('a step with the options %j fails if it has a conflict each time', async (options, message) => {
     const counts = defineMap<number>('counts')
     const conflicting = defineWorkflow('w', (run) =>

@@ -68,7 +68,7 @@ const showRun: Command = {
   notes: [
     `The event 'retry' is a failed attempt that is tried again. 'recovered' means that another program has taken the run
 over. #2 marks the second step with the same name. An attempt appears when it has ended. The event 'answer' ends an
-update, and 'fork' follows the events that a fork has copied.`,
+update, and 'fork' follows the events that a fork has copied. 'race' names a winner, and 'cancelled' ends a stopped call.`,
   ],
   run: ON_RUN.open(async (named) => {
     const { run, line } = named

@@ -55,7 +55,8 @@ export function timelineText(events: readonly RunEvent[], isFull: boolean): Prom
   return columns([['TIME', 'EVENT', 'CALL', 'ATTEMPT', 'TOOK', 'VALUE OR ERROR'], ...rows])
 }
 
-function detailOf({ type, kind, value, valueBytes, error }: RunEvent): unknown {
+function detailOf({ type, kind, value, valueBytes, error, losers }: RunEvent): unknown {
+  if (losers !== undefined) return `won against ${losers.join(', ') || 'no other member'}`
   if (error !== undefined) return errorText(error)
   if (valueBytes !== undefined) return `(a result of ${size(valueBytes)})`
   if (type === 'fork') return `of run '${show(value)}'`

@@ -1,0 +1,54 @@
+/**
+ * Stores the debt of a step that has finished after a cancellation had abandoned it. Its run may have ended or begun a
+ * fresh history, so the debt is a run of its own, which replays a copy of the history and then only undoes that step.
+ */
+
+import { isTransient, LONG_PAUSES, retry } from '../../../call/retry.ts'
+import type { TransactionEffect } from '../../../contract/contract.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
+import { newHead } from '../history/changes.ts'
+import type { Draft } from '../history/draft.ts'
+import type { Head } from '../history/head.ts'
+import type { RunHistory } from '../history/history.ts'
+import { type HistoryRecord, type NewRecord, recordOf, recordsOf } from '../history/record.ts'
+import { RunLog } from '../history/run-log.ts'
+import { derived } from '../history/values.ts'
+import { LargeValues } from '../large/values.ts'
+import type { RunHost } from './host.ts'
+
+/** One commit makes the debt and the step's effects. A killed run undoes nothing, so its step commits nothing. */
+export async function storeDebt(
+  { store, parts }: RunHost,
+  { head, history, log }: { readonly head: Head; readonly history: RunHistory; readonly log: RunLog },
+  done: NewRecord<'done'>,
+  effects: readonly TransactionEffect[],
+): Promise<void> {
+  if (log.head?.state === 'killed') return
+  const { call } = done
+  const nonce = derived(head.nonce, 'debt', call)
+  const now = Math.floor(parts.engineClock.wallTime())
+  const id = `${log.id.slice(0, 200).toWellFormed()}/undo-${nonce.toString(36)}`
+  const end = history.records.findIndex((record) => record.type === 'failed' && record.call === call)
+  const debt = recordOf({ type: 'debt', call, origin: store.values.encodeOwn(log.id) }, now)
+  const records = [...history.records.slice(0, end).flatMap(copyOf), debt, recordOf(done, now)]
+  const large = recordsOf(records, 'done').flatMap((record) => record.large ?? [])
+  const pages = await retry(parts, { ...LONG_PAUSES, isTransient }, parts.closed, async () => {
+    await new LargeValues(store).copy(large, { run: log.id, nonce: head.nonce }, { run: id, nonce }, NO_OPTIONS)
+    return store.writePages(id, nonce, records, NO_OPTIONS)
+  })
+  const { version, seed, keep, trace, labels } = log.head?.nonce === head.nonce ? log.head : head
+  const plan = (draft: Draft): void => {
+    if (draft.head !== undefined) return
+    draft.begin({ ...newHead(now, nonce), state: 'waiting', version, seed, keep, trace, labels, pages })
+    draft.change({ timeout: Number.POSITIVE_INFINITY })
+    draft.effects = effects
+    draft.post(id, { type: 'wake', alarm: 0 })
+  }
+  await new RunLog(store, id, { isHeld: () => !parts.closed.aborted, options: NO_OPTIONS }).write({ plan })
+}
+
+/** The places, the watchers and the children stay those of the origin. */
+function copyOf(record: HistoryRecord): HistoryRecord | [] {
+  if (record.type === 'spawn') return { ...record, type: 'adopt' }
+  return record.type === 'ask' || record.type === 'watcher' ? [] : record
+}
