@@ -139,12 +139,6 @@ const PARTS = {
       names: /conformance|Facet(Context|Case)|Lack|OptionalMethod/i,
     },
     {
-      name: 'driver-first-contract',
-      about: 'The released contract with four facets.',
-      names: /^(KeyValue|Topic|Lease)Facet$|^Driver$/,
-    },
-    { name: 'driver-first-queues', about: 'The queues of that contract.', names: /^QueueFacet$/ },
-    {
       name: 'driver-migration',
       about: 'Migration to and from an engine.',
       names: /Migration|^Moved|MarkSubject|ChangedPlaces|Pause/,

@@ -43,7 +43,6 @@ export type {
   WarrantScope,
 } from './facet/eventual.ts'
 export type { Expiry, FillOptions, MapLimit } from './facet/expiry.ts'
-export type { Driver, KeyValueFacet, LeaseFacet, QueueFacet, TopicFacet } from './facet/first.ts'
 export type { EndOfChild, Flows, IfDead, OutgoingChild, OutgoingFlow, QueuedMessage } from './facet/flow.ts'
 export type { AcquireOptions, Elections, Hold, LeaseHold, Leases, LockStatus, Locks } from './facet/lock.ts'
 export type {

@@ -33,7 +33,6 @@ export type {
   Delivery,
   Demand,
   Dot,
-  Driver,
   Effect,
   Elections,
   Emulation,
@@ -74,10 +73,8 @@ export type {
   KeyMove,
   KeyRange,
   KeyReadOptions,
-  KeyValueFacet,
   LargePayload,
   LeaderChange,
-  LeaseFacet,
   LeaseHold,
   Leases,
   LeavingNode,
@@ -139,7 +136,6 @@ export type {
   QueueAdmin,
   QueueCounts,
   QueuedMessage,
-  QueueFacet,
   QueueLength,
   QueueMeasures,
   QueueOrder,
@@ -181,7 +177,6 @@ export type {
   StoredValue,
   SubscribeOptions,
   TopicAdmin,
-  TopicFacet,
   TopicRules,
   Topics,
   TraceContext,
@@ -209,18 +204,6 @@ export type {
   NodeQuestion,
   Times,
 } from '../telemetry/node/facts.ts'
-export type {
-  ConformanceCase,
-  ConformanceContext,
-  TimedConformanceCase,
-  TimedConformanceContext,
-} from '../testing/conformance/first.ts'
-export {
-  keyValueConformance,
-  leaseConformance,
-  queueConformance,
-  topicConformance,
-} from '../testing/conformance/first.ts'
 export type { Lack, OptionalMethod } from '../testing/conformance/lack.ts'
 export type { FacetCase, FacetContext } from '../testing/conformance/suite.ts'
 export { conformance } from '../testing/conformance/suite.ts'

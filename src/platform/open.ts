@@ -10,7 +10,7 @@ import { required } from '../base/assert.ts'
 import { TroupeError } from '../base/error.ts'
 import { forCaller } from '../call/caller-stack.ts'
 import { publicCall } from '../call/public-call.ts'
-import type { Driver, FacetDriver } from '../contract/contract.ts'
+import type { FacetDriver } from '../contract/contract.ts'
 import { combineDrivers, withBrokers } from '../contract/middleware/combined.ts'
 import type { CombinedDriver, Drivers } from '../contract/middleware/drivers.ts'
 import { nativeDriver } from '../native/client/native.ts'
@@ -81,7 +81,7 @@ export function open<Given extends FacetDriver>(
   options: DriverOptions<Given>,
   hooks?: OpenHooks,
 ): Promise<TroupeWith<Given>>
-export function open<Given extends Drivers, Rest extends FacetDriver | Driver | undefined = undefined>(
+export function open<Given extends Drivers, Rest extends FacetDriver | undefined = undefined>(
   options: DriversOptions<Given, Rest>,
   hooks?: OpenHooks,
 ): Promise<TroupeWith<CombinedDriver<Given, Rest>>>
@@ -118,7 +118,7 @@ export function openNow<Given extends FacetDriver>(
   options: DriverOptions<Given>,
   hooks?: OpenHooks,
 ): TroupeWith<Given> & Opened
-export function openNow<Given extends Drivers, Rest extends FacetDriver | Driver | undefined = undefined>(
+export function openNow<Given extends Drivers, Rest extends FacetDriver | undefined = undefined>(
   options: DriversOptions<Given, Rest>,
   hooks?: OpenHooks,
 ): TroupeWith<CombinedDriver<Given, Rest>> & Opened

@@ -9,7 +9,7 @@ import { checkFunction, refuseUnknownOptions } from '../base/argument.ts'
 import { checkedDuration, type Duration } from '../base/duration.ts'
 import { DEFAULT_DRAIN_MS } from '../base/time.ts'
 import { forCaller } from '../call/caller-stack.ts'
-import type { Driver, FacetDriver } from '../contract/contract.ts'
+import type { FacetDriver } from '../contract/contract.ts'
 import type { CombinedDriver, Drivers } from '../contract/middleware/drivers.ts'
 import { type AnyOptions, openBriefly } from './open.ts'
 import { loadOpenTelemetry } from './otel/otel.ts'
@@ -48,7 +48,7 @@ export function workDue<Given extends FacetDriver>(
   begin?: (troupe: TroupeWith<Given>) => unknown,
   limits?: WorkDueOptions,
 ): Promise<WorkDueResult>
-export function workDue<Given extends Drivers, Rest extends FacetDriver | Driver | undefined = undefined>(
+export function workDue<Given extends Drivers, Rest extends FacetDriver | undefined = undefined>(
   options: DriversOptions<Given, Rest>,
   begin?: (troupe: TroupeWith<CombinedDriver<Given, Rest>>) => unknown,
   limits?: WorkDueOptions,

@@ -3,7 +3,7 @@
 import { expect } from 'vitest'
 import { defineQueue, type QueueMessage } from '../../src/api/message/queue.ts'
 import { fixedDelay } from '../../src/api/message/retry.ts'
-import type { Driver, FacetDriver } from '../../src/contract/contract.ts'
+import type { FacetDriver } from '../../src/contract/contract.ts'
 import { open } from '../../src/platform/open.ts'
 import { until } from '../process/os-process.ts'
 
@@ -59,7 +59,7 @@ export const COMMON_FIELDS: object = {
  *
  * @param driver undefined for Troupe's own engine
  */
-export async function fieldsOn(driver: Driver | FacetDriver | undefined): Promise<object> {
+export async function fieldsOn(driver: FacetDriver | undefined): Promise<object> {
   await using troupe = driver === undefined ? await open() : await open({ driver: driver as FacetDriver })
   const order = driver?.lacks?.includes('queues.order') === true ? 'none' : 'key'
   const queue = troupe.queue(defineQueue<{ readonly total: number }>('fields', { order, retry: fixedDelay(20) }))

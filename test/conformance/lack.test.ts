@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest'
-import type { Driver, FacetDriver } from '../../src/contract/contract.ts'
+import type { FacetDriver } from '../../src/contract/contract.ts'
 import { completeDriver } from '../../src/contract/middleware/complete.ts'
 import { caseContext } from '../../src/testing/conformance/case.ts'
-import { keyValueConformance } from '../../src/testing/conformance/first.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { conformance } from '../../src/testing/conformance/suite.ts'
 import { memoryDriver } from '../../src/testing/memory/memory.ts'
@@ -10,16 +9,16 @@ import { memoryDriver } from '../../src/testing/memory/memory.ts'
 const sleep = async (): Promise<void> => {}
 
 /** Returns a driver whose maps have only the methods that every driver must have. */
-function plainDriver(): Driver {
+function plainDriver(): FacetDriver {
   const { maps, outcome, status, close } = memoryDriver()
-  const keyValue = {
+  const facet = {
     get: maps.get.bind(maps),
     set: maps.set.bind(maps),
     delete: maps.delete.bind(maps),
     scan: maps.scan.bind(maps),
     watch: maps.watch.bind(maps),
   }
-  return { name: 'plain', keyValue, outcome, status, close }
+  return { name: 'plain', maps: facet, watches: facet, outcome, status, close }
 }
 
 test.each([
@@ -34,23 +33,10 @@ test.each([
 
 test('a case cannot see that a method is missing, and its call is reported even if the case catches the error', () => {
   const lacks: Lack[] = []
-  const plain = plainDriver()
-  const given = completeDriver({ name: 'plain', maps: plain.keyValue, close: plain.close.bind(plain) } as FacetDriver)
+  const given = completeDriver(plainDriver())
   const { driver } = caseContext({ driver: given, name: 'a', connect: async () => given, sleep }, (lack) =>
     lacks.push(lack),
   )
   expect(() => driver.maps.clear('a', {})).toThrow('the driver lacks `maps.clear`')
   expect(lacks).toEqual(['maps.clear'])
-})
-
-test('a suite of the first contract resolves for a driver without optional methods, and calls `skip`', async () => {
-  const cases = keyValueConformance.filter(({ name }) => name.includes('clear'))
-  const skipped: Lack[] = []
-  for (const { run } of cases) {
-    const context = { driver: plainDriver(), map: 'a', connect: async () => plainDriver() }
-    expect(await run(context)).toBeUndefined()
-    await run({ ...context, skip: (lack) => void skipped.push(lack) })
-  }
-  expect(new Set(skipped)).toEqual(new Set(['maps.clear']))
-  expect(skipped).toHaveLength(cases.length)
 })

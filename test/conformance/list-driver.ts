@@ -1,18 +1,20 @@
-/** A driver for version 0.1.0 of the driver contract, as the guide of that version has it. */
+/** A small driver with maps and watches, which uses only the public entry. */
 
 import {
   type CallOptions,
   type Change,
-  type Driver,
+  type FacetDriver,
   type Fence,
+  type Maps,
   type Receipt,
   TroupeError,
+  type Watches,
   type WriteOptions,
 } from '../../src/entry/driver.ts'
 
 const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'memory' }
 
-export function listDriver(): Driver {
+export function listDriver(): FacetDriver {
   const changes: { map: string; change: Change }[] = [] // revision 1 is the first change, revision 2 the second
   const maps = new Map<string, Map<string, { value: Uint8Array; revision: bigint }>>()
   const tokens = new Map<string, bigint>()
@@ -51,81 +53,84 @@ export function listDriver(): Driver {
     return { existed, revision, receipt: RECEIPT }
   }
 
-  return {
-    name: 'list',
-    keyValue: {
-      async get(map, key, options) {
-        check(options)
-        const isLocal = options.read !== undefined && options.read !== 'linearizable'
-        const receipt: Receipt = isLocal ? { ...RECEIPT, guarantee: 'local' } : RECEIPT
-        const found = maps.get(map)?.get(key)
-        return found === undefined ? { value: undefined, receipt } : { ...found, value: found.value.slice(), receipt }
-      },
-      set: async (map, key, value, options) => write(map, key, value.slice(), options),
-      delete: async (map, key, options) => write(map, key, undefined, options),
+  const facet: Maps & Watches = {
+    async get(map, key, options) {
+      check(options)
+      const isLocal = options.read !== undefined && options.read !== 'linearizable'
+      const receipt: Receipt = isLocal ? { ...RECEIPT, guarantee: 'local' } : RECEIPT
+      const found = maps.get(map)?.get(key)
+      return found === undefined ? { value: undefined, receipt } : { ...found, value: found.value.slice(), receipt }
+    },
+    set: async (map, key, value, options) => write(map, key, value.slice(), options),
+    delete: async (map, key, options) => write(map, key, undefined, options),
 
-      async *scan(map, range, options) {
+    async *scan(map, range, options) {
+      check(options)
+      const keys = [...(maps.get(map)?.keys() ?? [])].filter(isWithin(range)).sort(compareKeys)
+      if (options.reverse) keys.reverse()
+      for (const key of keys.slice(0, options.limit)) {
         check(options)
-        const keys = [...(maps.get(map)?.keys() ?? [])].filter(isWithin(range)).sort(compareKeys)
-        if (options.reverse) keys.reverse()
-        for (const key of keys.slice(0, options.limit)) {
-          check(options)
-          const found = maps.get(map)?.get(key)
-          if (found !== undefined) yield { key, ...found }
+        const found = maps.get(map)?.get(key)
+        if (found !== undefined) yield { key, ...found }
+      }
+    },
+
+    watch: (map, range, { from, signal, onStanding }) => ({
+      [Symbol.asyncIterator]() {
+        let next: number | undefined // the place of the next change in the list
+        let failure: { error: unknown } | undefined
+        let isOver = false
+        let wake = () => {}
+        const end = () => {
+          isOver = true
+          wake()
+        }
+        return {
+          async next() {
+            if (next === undefined) {
+              next = from === undefined ? changes.length : placeAfter(from)
+              Promise.resolve()
+                .then(onStanding)
+                .catch((error: unknown) => {
+                  failure = { error }
+                  wake()
+                })
+            }
+            while (!isOver) {
+              try {
+                check(signal === undefined ? {} : { signal })
+                if (failure !== undefined) throw failure.error
+              } catch (error) {
+                isOver = true
+                throw error
+              }
+              const entry = changes[next]
+              if (entry !== undefined) next += 1
+              if (entry?.map === map && isWithin(range)(entry.change.key)) return { done: false, value: entry.change }
+              if (entry !== undefined) continue
+              await new Promise<void>((resolve) => {
+                wake = resolve
+                watches.add(wake)
+                signal?.addEventListener('abort', wake)
+              })
+              watches.delete(wake)
+              signal?.removeEventListener('abort', wake)
+            }
+            return { done: true, value: undefined }
+          },
+          async return() {
+            end()
+            return { done: true, value: undefined }
+          },
         }
       },
+    }),
+  }
 
-      watch: (map, range, { from, signal, onStanding }) => ({
-        [Symbol.asyncIterator]() {
-          let next: number | undefined // the place of the next change in the list
-          let failure: { error: unknown } | undefined
-          let isOver = false
-          let wake = () => {}
-          const end = () => {
-            isOver = true
-            wake()
-          }
-          return {
-            async next() {
-              if (next === undefined) {
-                next = from === undefined ? changes.length : placeAfter(from)
-                Promise.resolve()
-                  .then(onStanding)
-                  .catch((error: unknown) => {
-                    failure = { error }
-                    wake()
-                  })
-              }
-              while (!isOver) {
-                try {
-                  check(signal === undefined ? {} : { signal })
-                  if (failure !== undefined) throw failure.error
-                } catch (error) {
-                  isOver = true
-                  throw error
-                }
-                const entry = changes[next]
-                if (entry !== undefined) next += 1
-                if (entry?.map === map && isWithin(range)(entry.change.key)) return { done: false, value: entry.change }
-                if (entry !== undefined) continue
-                await new Promise<void>((resolve) => {
-                  wake = resolve
-                  watches.add(wake)
-                  signal?.addEventListener('abort', wake)
-                })
-                watches.delete(wake)
-                signal?.removeEventListener('abort', wake)
-              }
-              return { done: true, value: undefined }
-            },
-            async return() {
-              end()
-              return { done: true, value: undefined }
-            },
-          }
-        },
-      }),
-    },
+  return {
+    name: 'list',
+    maps: facet,
+    watches: facet,
 
     async outcome(_operationId, options) {
       check(options)

@@ -1,44 +1,35 @@
 import { describe, expect, test } from 'vitest'
 import { planCron } from '../../src/base/calendar/cron.ts'
-import type { Driver } from '../../src/contract/contract.ts'
-import { facetDriver } from '../../src/contract/first-contract.ts'
+import type { FacetDriver } from '../../src/contract/contract.ts'
 import { completeDriver } from '../../src/contract/middleware/complete.ts'
 import { namespacedDriver } from '../../src/contract/middleware/namespaced.ts'
 import { type Case, caseContext } from '../../src/testing/conformance/case.ts'
 import { EVENTUAL_CASES } from '../../src/testing/conformance/eventual-case.ts'
 import { ATOMIC_CASES, EXPIRY_CASES } from '../../src/testing/conformance/expiry-case.ts'
-import {
-  leaseConformance,
-  queueConformance,
-  type TimedConformanceCase,
-  topicConformance,
-} from '../../src/testing/conformance/first.ts'
-import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { LOCK_CASES } from '../../src/testing/conformance/lease-case.ts'
 import { NAMESPACE_CASES } from '../../src/testing/conformance/namespace-case.ts'
 import { PEER_CASES } from '../../src/testing/conformance/peer-case.ts'
-import { MAP_CASES, QUEUE_CASES } from '../../src/testing/conformance/suite.ts'
+import { type FacetCase, MAP_CASES, QUEUE_CASES } from '../../src/testing/conformance/suite.ts'
 import { TOPIC_CASES } from '../../src/testing/conformance/topic-case.ts'
 import { TRANSACTION_CASES } from '../../src/testing/conformance/transaction-case.ts'
-import { asFirstContract, memoryDriver } from '../../src/testing/memory/memory.ts'
+import { memoryDriver } from '../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../src/testing/simulation/world/event-queue.ts'
 
 /** Runs cases on the whole driver, in a namespace if one is given. */
-function whole(cases: readonly Case[], namespace?: string): readonly TimedConformanceCase[] {
-  const wrap = (driver: Driver) =>
-    namespace === undefined
-      ? completeDriver(facetDriver(driver))
-      : namespacedDriver(completeDriver(facetDriver(driver)), namespace)
+function whole(cases: readonly Case[], namespace?: string): readonly FacetCase[] {
+  const wrap = (driver: FacetDriver) =>
+    namespace === undefined ? completeDriver(driver) : namespacedDriver(completeDriver(driver), namespace)
   return cases.map(({ name, run }) => ({
     name,
     run: ({ driver, connect, ...rest }) =>
-      run(caseContext({ ...rest, driver: wrap(driver), connect: async () => wrap(await connect()) })),
+      run(caseContext({ ...rest, driver: wrap(driver), connect: async () => wrap(await connect()) })).then(
+        () => undefined,
+      ),
   }))
 }
 
 /** Each memory driver is a store of its own, so this case cannot run. All others must. */
 const NEEDS_ENGINE = /the connection that sent it has closed/
-const skip = (lack: Lack): never => expect.fail(`the memory driver has no ${lack}`)
 
 const suites = {
   'expiry facet': whole(EXPIRY_CASES),
@@ -46,9 +37,9 @@ const suites = {
   'peers facet': whole(PEER_CASES),
   'transactions facet': whole(TRANSACTION_CASES),
   'facet of eventually consistent maps': whole(EVENTUAL_CASES),
-  'queue facet': queueConformance,
-  'topic facet': topicConformance,
-  'lease facet': leaseConformance,
+  'queue facet': whole(QUEUE_CASES),
+  'topic facet': whole(TOPIC_CASES),
+  'lease facet': whole(LOCK_CASES),
   namespaces: whole(NAMESPACE_CASES),
   'facets in a namespace': whole(
     [
@@ -73,13 +64,12 @@ for (const [subject, cases] of Object.entries(suites)) {
 }
 
 /** Runs a case, and advances the clock when the case waits for time only. Returns the error, if there is one. */
-async function runInVirtualTime(promise: TimedConformanceCase): Promise<unknown> {
+async function runInVirtualTime(promise: FacetCase): Promise<unknown> {
   const time = new EventQueue()
-  const connect = async (): Promise<Driver> =>
-    asFirstContract(memoryDriver({}, { clock: time, scheduler: time, planCron }))
+  const connect = async (): Promise<FacetDriver> => memoryDriver({}, { clock: time, scheduler: time, planCron })
   const sleep = (duration: number): Promise<void> =>
     new Promise((resolve) => void time.at(time.now() + duration, resolve))
-  const ended = promise.run({ driver: await connect(), name: 'name', connect, sleep, skip }).then(
+  const ended = promise.run({ driver: await connect(), name: 'name', connect, sleep }).then(
     () => ({ error: undefined }),
     (error: unknown) => ({ error }),
   )

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
-import type { Change, Driver, KeyValueFacet, ScannedEntry, StoredValue } from '../../src/contract/contract.ts'
+import type { Change, FacetDriver, Maps, ScannedEntry, StoredValue, Watches } from '../../src/contract/contract.ts'
 import { memoryDriver } from '../../src/entry/testing/memory.ts'
-import { keyValueConformance } from '../../src/testing/conformance/first.ts'
+import { conformance, MAP_CASES } from '../../src/testing/conformance/suite.ts'
 
 /** The methods of the facet for maps, as functions that need no `this`. */
 type Calls = { readonly [Name in keyof Known]: (...call: Parameters<Known[Name]>) => ReturnType<Known[Name]> }
-type Known = Pick<KeyValueFacet, 'get' | 'set' | 'delete' | 'scan' | 'watch'>
+type Known = Pick<Maps & Watches, 'get' | 'set' | 'delete' | 'scan' | 'watch'>
 
 /** Returns faulty calls, which replace those of the sound facet. */
 type Bug = (sound: Calls) => Partial<Calls>
@@ -164,10 +164,11 @@ describe('planted bugs', () => {
 
 async function brokenPromises(bug: Bug): Promise<string[]> {
   const broken: string[] = []
-  for (const [at, { name, run }] of keyValueConformance.entries()) {
-    const connect = async (): Promise<Driver> => withBug(memoryDriver(), bug)
+  const cases = conformance.filter(({ name }) => MAP_CASES.some((each) => each.name === name))
+  for (const [at, { name, run }] of cases.entries()) {
+    const connect = async (): Promise<FacetDriver> => withBug(bug)
     const driver = await connect()
-    const ended = run({ driver, map: `map-${at}`, connect }).then(
+    const ended = run({ driver, name: `map-${at}`, connect, sleep: async () => {} }).then(
       () => true,
       () => false,
     )
@@ -177,16 +178,17 @@ async function brokenPromises(bug: Bug): Promise<string[]> {
   return broken
 }
 
-function withBug(driver: Driver, bug: Bug): Driver {
-  const { keyValue } = driver
+function withBug(bug: Bug): FacetDriver {
+  const driver = memoryDriver()
   const sound: Calls = {
-    get: (...call) => keyValue.get(...call),
-    set: (...call) => keyValue.set(...call),
-    delete: (...call) => keyValue.delete(...call),
-    scan: (...call) => keyValue.scan(...call),
-    watch: (...call) => keyValue.watch(...call),
+    get: (...call) => driver.maps.get(...call),
+    set: (...call) => driver.maps.set(...call),
+    delete: (...call) => driver.maps.delete(...call),
+    scan: (...call) => driver.maps.scan(...call),
+    watch: (...call) => driver.watches.watch(...call),
   }
-  return { ...driver, keyValue: { ...sound, ...bug(sound) } }
+  const faulty = { ...sound, ...bug(sound) }
+  return { ...driver, maps: faulty, watches: faulty }
 }
 
 function without<Options extends object, Name extends keyof Options>(

@@ -27,11 +27,10 @@ export const PAGES: Pages = {
 export const API_READER = `
   import type { IncomingMessage, ServerResponse } from 'node:http'
   import * as z from 'zod'
-  import type { Driver, EntitySelf, EventualMap, PaxosMap, ProcessSelf, QueueDefinition, Troupe, TroupeMap, TroupeQueue, TroupeTopic, WorkflowRun } from 'troupe'
+  import type { EntitySelf, EventualMap, FacetDriver, PaxosMap, ProcessSelf, QueueDefinition, Troupe, TroupeMap, TroupeQueue, TroupeTopic, WorkflowRun } from 'troupe'
   import { crdt, defineActor, defineAgent, defineDynamicSupervisor, defineEntity, defineMachine, defineMap, defineQueue, defineRegistry, defineSupervisor, defineTask, defineTopic, defineWorkflow, exponentialDelay, fixedDelay, handleSignals, inThread, isTroupeError, linearDelay, memoryDriver, open, openNow, readSequencer, workDue } from 'troupe'
-  import { keyValueConformance } from 'troupe/driver'
   import { checkLinearizable, History, replayRuns, saveRuns, simulate, simulateApplication, simulateWorkflow, simulateWorkload } from 'troupe/simulation'
-  declare const troupe: Troupe, driver: Driver, signal: AbortSignal, error: unknown, request: IncomingMessage, response: ServerResponse
+  declare const troupe: Troupe, driver: FacetDriver, signal: AbortSignal, error: unknown, request: IncomingMessage, response: ServerResponse
   declare const map: TroupeMap<any>, queue: TroupeQueue<any>, topic: TroupeTopic<any>
   declare const renders: QueueDefinition<number>
   const credits = defineMap<number>('credits', { placement: 'shop' })

@@ -35,8 +35,11 @@ export async function unpack(): Promise<Release> {
   const examples = [...files]
     .filter(([path]) => path.startsWith('docs/reference/api/'))
     .flatMap(([, text]) => examplesIn(text))
+    .filter((example) => !example.includes('keyValueConformance'))
+  // The changelog has these steps: `FacetDriver` and `conformance` replace the first driver contract.
+  const reader = API_READER.replace(/\bDriver\b/g, 'FacetDriver').replace(/.*keyValueConformance.*/, '')
   const patterns = patternPrograms(await import(join(folder, 'test/guide/patterns.ts')))
-  const others = { api: apiProgram(API_READER, examples), ...patterns }
+  const others = { api: apiProgram(reader, examples), ...patterns }
   return { folder, textOf, pages: PAGES, others, output: OUTPUT }
 }
 

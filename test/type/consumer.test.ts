@@ -8,7 +8,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const project = join(root, 'temp', 'consumer')
 const PROGRAM = `
 import { defineMap, open, type Troupe } from 'troupe'
-export type { Driver } from 'troupe/driver'
+export type { FacetDriver } from 'troupe/driver'
 export async function main(): Promise<number | undefined> {
   const troupe: Troupe = await open()
   const entry = await troupe.map(defineMap<number>('visits')).get('all')

@@ -11,7 +11,7 @@ import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { TroupeWith } from '../../src/api/runtime/troupe-with.ts'
-import type { Driver, FacetDriver, Facets } from '../../src/contract/contract.ts'
+import type { FacetDriver, Facets } from '../../src/contract/contract.ts'
 import type { open } from '../../src/platform/open.ts'
 import { handleSignals } from '../../src/platform/signals.ts'
 
@@ -303,7 +303,7 @@ describe('the type of a Troupe', () => {
   test('a Troupe has all calls if its driver has all facets, or if the type of the driver does not tell its facets', () => {
     expectTypeOf<TroupeWith<FacetDriver>>().toEqualTypeOf<Troupe>()
     expectTypeOf<TroupeWith<QueueDriver & Facets>>().toEqualTypeOf<Troupe>()
-    expectTypeOf((openWith: Open, driver: Driver) => openWith({ driver })).returns.resolves.toEqualTypeOf<Troupe>()
+    expectTypeOf((openWith: Open, driver: FacetDriver) => openWith({ driver })).returns.resolves.toEqualTypeOf<Troupe>()
     expectTypeOf((openWith: Open) => openWith()).returns.resolves.toEqualTypeOf<Troupe>()
     expectTypeOf<ReturnType<Open>>().resolves.toEqualTypeOf<Troupe>()
   })

@@ -570,7 +570,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
   },
   driver: {
     kind: 'object',
-    type: 'Driver',
+    type: 'FacetDriver',
     default: "Troupe's own engine",
     variable: undefined,
     meaning:

@@ -94,7 +94,7 @@ export function integer(least: number, most: number): Reader<number> {
 }
 
 export function driver(raw: unknown, name: string): FacetDriver {
-  return acceptDriver(name, raw, 'a Driver, such as memoryDriver()')
+  return acceptDriver(name, raw, 'a driver, such as memoryDriver()')
 }
 
 export function drivers(raw: unknown, name: string): AcceptedDrivers {

@@ -4,7 +4,7 @@ import { badArgument, defined, invalidArgument, refuseUnknownOptions, unknownNam
 import type { Duration } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
-import type { Driver, FacetDriver } from '../../contract/contract.ts'
+import type { FacetDriver } from '../../contract/contract.ts'
 import { type Drivers, withRest } from '../../contract/middleware/drivers.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
@@ -167,7 +167,7 @@ export interface OpenOptions extends LogOptions {
    * Another engine instead of Troupe's own. It can be combined with `drivers`, `namespace`, `entities`, `workflows`,
    * `around`, and the options of the log, the HTTP server and the collectors.
    */
-  readonly driver?: Driver
+  readonly driver?: FacetDriver
   /**
    * Other engines for some kinds of data. The rest belongs to `driver`, or to Troupe's own engine if an option for a node
    * or a client is set, such as `join`, `connect` or `dataDir`. Otherwise the Troupe has only what `drivers` names.
@@ -210,7 +210,7 @@ export interface DriverOptions<Given extends FacetDriver = FacetDriver> extends 
 }
 
 /** The options of `open` with an engine for each kind of data. */
-export interface DriversOptions<Given extends Drivers = Drivers, Rest = FacetDriver | Driver | undefined>
+export interface DriversOptions<Given extends Drivers = Drivers, Rest = FacetDriver | undefined>
   extends LogOptions,
     ServerOptions {
   /** The drivers of several engines, each for its kind of data. */

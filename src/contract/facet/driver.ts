@@ -145,10 +145,7 @@ export interface Connection {
  * @example
  * const driver = { name: 'sqs', queues, close: async () => {} } satisfies FacetDriver
  */
-export interface FacetDriver extends Connection, Partial<Facets> {
-  /** Only a {@link Driver} of the first contract has this member. */
-  readonly keyValue?: never
-}
+export interface FacetDriver extends Connection, Partial<Facets> {}
 
 /**
  * A feature of queues that brokers lack, because they hand messages on and cannot look into their queues.

@@ -162,7 +162,7 @@ export interface Delivery {
   commit?(effects: readonly Effect[], options: CallOptions): Promise<void>
 }
 
-/** A delivery of an engine that can commit effects and store progress, as every driver of the first contract can. */
+/** A delivery of an engine that can commit effects and store progress. */
 export interface Delivered extends Delivery {
   progress(value: Uint8Array, options: CallOptions): Promise<void>
   commit(effects: readonly Effect[], options: CallOptions): Promise<void>

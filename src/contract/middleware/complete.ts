@@ -5,7 +5,6 @@ import { TroupeError } from '../../base/error.ts'
 import { isLazy, lazy } from '../../base/lazy.ts'
 import type { CallOptions } from '../facet/call.ts'
 import type { Connection, FacetDriver, FacetName, Facets } from '../facet/driver.ts'
-import { facetDriver, memberFor } from '../first-contract.ts'
 import { FACET_NAMES, FACETS, operationsOf } from '../operations.ts'
 
 /** A driver with all facets. Reading a facet that the engine lacks throws `UNSUPPORTED`. */
@@ -21,7 +20,7 @@ type CompleteConnection = Required<
   Pick<Connection, Optional>
 
 /**
- * Checks a driver that a user has given, and returns it with facets.
+ * Checks a driver that a user has given.
  *
  * @param expected what the error says that the option must be
  * @throws TroupeError `INVALID_ARGUMENT` unless the driver has at least one facet, and each facet has all its methods
@@ -29,7 +28,7 @@ type CompleteConnection = Required<
 export function acceptDriver(name: string, raw: unknown, expected = 'a driver'): FacetDriver {
   if (typeof raw !== 'object' || raw === null || !('name' in raw && 'close' in raw))
     throw badArgument(name, expected, raw)
-  const driver = facetDriver(raw as FacetDriver)
+  const driver = raw as FacetDriver
   if (Object.keys(facetsOf(driver)).length === 0)
     throw badArgument(name, 'a driver with at least one facet, such as `maps`', raw)
   for (const facet of FACET_NAMES) {
@@ -99,6 +98,6 @@ function unsupported(driver: FacetDriver, facet: FacetName): never {
   throw new TroupeError(
     'UNSUPPORTED',
     `the driver '${driver.name}' does not support ${use}: name a driver that has \`${facet}\`, or use Troupe's own engine`,
-    { details: { driver: driver.name, facet: memberFor(driver, facet) } },
+    { details: { driver: driver.name, facet } },
   )
 }

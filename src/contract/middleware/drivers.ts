@@ -1,7 +1,7 @@
 /** Describes and checks the option `drivers`, which names an engine for each kind of data. */
 
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
-import type { Connection, Driver, FacetDriver, Facets, Feature } from '../contract.ts'
+import type { Connection, FacetDriver, Facets, Feature } from '../contract.ts'
 import { isOwnQueue } from '../convention/outbox.ts'
 import { acceptDriver } from './complete.ts'
 
@@ -28,16 +28,16 @@ export type AcceptedDrivers = { readonly [Name in Kind]?: FacetDriver } & {
 /** The engine for each kind of data. The same driver can be named for several kinds. */
 export interface Drivers {
   /** The engine of maps and their transactions, and of latches and barriers. */
-  readonly maps?: FacetDriver | Driver
+  readonly maps?: FacetDriver
   /**
    * The engine of queues, flows and schedules. An object such as `{ emails: driver }` moves only the queues with these
    * names. The others stay in `driver`, in Troupe's own engine, or else in the engine of maps.
    */
-  readonly queues?: FacetDriver | Driver | Readonly<Record<string, FacetDriver | Driver>>
+  readonly queues?: FacetDriver | Readonly<Record<string, FacetDriver>>
   /** The engine of topics. */
-  readonly topics?: FacetDriver | Driver
+  readonly topics?: FacetDriver
   /** The engine of locks, semaphores, elections and leases. */
-  readonly locks?: FacetDriver | Driver
+  readonly locks?: FacetDriver
 }
 
 /** The type of the engine that has a kind of data, or most of it; undefined for none. `Rest` is the option `driver`. */
@@ -52,9 +52,7 @@ export type EngineOfData<Given extends Drivers, Rest, Name extends keyof FacetsO
   : Rest
 
 /** The facets that an engine of this type has for a kind of data. */
-export type FacetsOfEngine<Engine, Name extends keyof FacetsOfData> = Engine extends Driver
-  ? Exclude<FacetsOfData[Name], Exclude<'expiry' | 'atomics' | 'transactions', keyof Engine>>
-  : Extract<FacetsOfData[Name], keyof Engine>
+export type FacetsOfEngine<Engine, Name extends keyof FacetsOfData> = Extract<FacetsOfData[Name], keyof Engine>
 
 /**
  * The type of the driver that follows from {@link Drivers}: it has the facets and features of each engine for its kind
@@ -85,7 +83,7 @@ export type CombinedDriver<
   }
 
 /**
- * Checks that each driver has its kind of data, and returns them with facets.
+ * Checks that each driver has its kind of data.
  *
  * @throws TroupeError `INVALID_ARGUMENT` if a driver is named for a kind of data that it does not support
  */
@@ -93,11 +91,8 @@ export function acceptDrivers(name: string, drivers: Drivers): AcceptedDrivers {
   refuseUnknownOptions(name, drivers, new Set(KINDS))
   const kinds = KINDS.filter((kind) => drivers[kind] !== undefined)
   if (kinds.length === 0) throw badArgument(name, `an object with at least one of ${KINDS.join(', ')}`, drivers)
-  // A driver that is named several times must stay one object, which is connected and closed once.
-  const known = new Map<unknown, FacetDriver>()
   const accept = (option: string, given: unknown, kind: Kind): FacetDriver => {
-    const driver = known.get(given) ?? acceptDriver(option, given)
-    known.set(given, driver)
+    const driver = acceptDriver(option, given)
     if (driver[kind] !== undefined) return driver
     throw invalidArgument(`\`${option}\` is '${driver.name}', which has no ${kind}: name another driver`)
   }

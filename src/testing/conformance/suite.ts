@@ -2,8 +2,7 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Driver, FacetDriver, Feature } from '../../contract/contract.ts'
-import { facetDriver } from '../../contract/first-contract.ts'
+import type { FacetDriver, Feature } from '../../contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
 import { lackingDriver } from '../../contract/middleware/lacking.ts'
 import { CACHE_CASES } from './cache-case.ts'
@@ -30,13 +29,13 @@ import { WATCH_CASES } from './watch-case.ts'
 /** The arguments of each case of `conformance`. */
 export interface FacetContext {
   /** The driver under test. All cases share it, and none closes it. */
-  readonly driver: Driver | FacetDriver
+  readonly driver: FacetDriver
   /** A name that no other case uses, for maps, queues, topics, groups and locks. */
   readonly name: string
   /**
    * Opens another connection, which the case may close: to the same engine, or a new store if the driver has no engine.
    */
-  readonly connect: () => Promise<Driver | FacetDriver>
+  readonly connect: () => Promise<FacetDriver>
   /** Waits for `duration` milliseconds of the driver's clock, which may be virtual. */
   readonly sleep: (duration: Millis) => Promise<void>
   /**
@@ -116,9 +115,9 @@ async function runWithFacets(run: Case['run'], { driver, connect, ...rest }: Fac
     missing ??= needed
     throw new ConformanceError(`the driver lacks \`${needed}\``)
   }
-  const checked = (given: FacetContext['driver']): CompleteDriver =>
+  const checked = (given: FacetDriver): CompleteDriver =>
     lackingDriver(
-      completeDriver(facetDriver(given), (_, facet) => refuse(facet)),
+      completeDriver(given, (_, facet) => refuse(facet)),
       given.lacks ?? [],
       refuse,
     )

@@ -20,9 +20,9 @@ import type {
   Fence,
   FillOptions,
   KeyRange,
-  KeyValueFacet,
   MapLimit,
   MapSize,
+  Maps,
   RangeExpectation,
   ReadOptions,
   Receipt,
@@ -30,6 +30,7 @@ import type {
   ScannedEntry,
   ScanOptions,
   StoredValue,
+  Watches,
   WatchOptions,
   WriteOptions,
   Written,
@@ -64,7 +65,7 @@ const ENCODER = new TextEncoder()
 const WRITTEN: Receipt = MEMORY_RECEIPT
 const LOCAL: Receipt = { ...WRITTEN, guarantee: 'local' }
 
-export class MemoryKeyValue implements KeyValueFacet, Expiry {
+export class MemoryKeyValue implements Maps, Watches, Expiry {
   readonly #tables = new Map<string, Table>()
   readonly #history: ChangeHistory
   readonly #calls: MemoryCalls

@@ -8,11 +8,13 @@ import { Feed } from '../../call/feed.ts'
 import type {
   AcquireOptions,
   CallOptions,
+  Elections,
   Fence,
   Hold,
-  LeaseFacet,
   LeaseHold,
+  Leases,
   LockStatus,
+  Locks,
   Revision,
 } from '../../contract/contract.ts'
 import { closed, fenced, otherPermits } from '../../contract/errors.ts'
@@ -40,7 +42,7 @@ interface Lock {
 }
 
 /** All lock holders are in this process, so a lease ends only when its owner or the driver ends it. */
-export class MemoryLeases implements LeaseFacet {
+export class MemoryLeases implements Locks, Elections, Leases {
   readonly #ports: TimePorts
   readonly #calls: MemoryCalls
   readonly #locks = new Map<string, Lock>()

@@ -3,13 +3,20 @@
 import type { TimePorts } from '../../base/time.ts'
 import type {
   Connection,
-  Driver,
+  Elections,
   Facets,
   Fence,
-  KeyValueFacet,
-  LeaseFacet,
-  QueueFacet,
-  TopicFacet,
+  Flows,
+  Leases,
+  Locks,
+  Maps,
+  Messages,
+  QueueAdmin,
+  Queues,
+  Schedules,
+  TopicAdmin,
+  Topics,
+  Watches,
 } from '../../contract/contract.ts'
 import type { PlanCron } from '../../contract/convention/schedule.ts'
 import type { FacetsOfData } from '../../contract/middleware/drivers.ts'
@@ -45,13 +52,17 @@ export interface MemoryPorts extends TimePorts {
 }
 
 /** The facets that need a clock and timers. Each of these objects has all facets of its kind of data. */
-type TimedFacets = Record<FacetsOfData['queues'], QueueFacet> &
-  Record<FacetsOfData['topics'], TopicFacet> &
-  Record<FacetsOfData['locks'], LeaseFacet> &
+type TimedFacets = Record<
+  FacetsOfData['queues'],
+  Pick<MemoryQueues, 'consume'> & Queues & QueueAdmin & Messages & Flows & Schedules
+> &
+  Record<FacetsOfData['topics'], Topics & TopicAdmin> &
+  Record<FacetsOfData['locks'], Locks & Elections & Leases> &
   Pick<Facets, 'expiry' | 'atomics' | 'peers' | 'transactions'>
 
-type UntimedDriver = Pick<Driver, keyof Connection> &
-  Record<'maps' | 'watches', KeyValueFacet> &
+type UntimedDriver = Connection &
+  Required<Pick<Connection, 'outcome' | 'status'>> &
+  Record<'maps' | 'watches', Maps & Watches> &
   Pick<Facets, 'eventualMaps' | 'registers'>
 
 export type MemoryDriver = UntimedDriver & TimedFacets
@@ -82,31 +93,6 @@ export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPo
         return { cluster: 'memory', answeredBy: undefined, level: undefined, mendedPieces: 0, members: [], groups: [] }
       }),
     close: async () => calls.close(),
-  }
-}
-
-/**
- * Returns the driver in the form that programs get. They call and replace the members of the first contract, and facets
- * beside these members would hide the replacements.
- */
-export function asFirstContract(driver: MemoryDriver): Driver {
-  const { maps: keyValue, queues: queue, topics: topic, locks: lease, peers, transactions } = driver
-  const { name, expiry, atomics, eventualMaps, registers, outcome, status, close } = driver
-  return {
-    name,
-    keyValue,
-    expiry,
-    atomics,
-    eventualMaps,
-    registers,
-    queue,
-    topic,
-    lease,
-    peers,
-    transactions,
-    outcome,
-    status,
-    close,
   }
 }
 

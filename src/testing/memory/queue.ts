@@ -13,19 +13,23 @@ import type {
   Effect,
   EndOfChild,
   Fence,
+  Flows,
   InspectedMessage,
   MessageState,
+  Messages,
   NamedQueue,
   NamedQueueStats,
   OutgoingFlow,
   OutgoingMessage,
   Overflow,
   PeekRange,
-  QueueFacet,
+  QueueAdmin,
   QueueStats,
+  Queues,
   RedriveFilter,
   ScheduleRule,
   ScheduleStatus,
+  Schedules,
   Sent,
 } from '../../contract/contract.ts'
 import { LISTENERS, NOTICE_TTL_MS, noticeHeaders, noticeQueueOf } from '../../contract/convention/death-notice.ts'
@@ -68,7 +72,7 @@ interface WaitLimit {
   readonly options: CallOptions
 }
 
-export class MemoryQueues implements QueueFacet, EffectPort {
+export class MemoryQueues implements Queues, QueueAdmin, Messages, Flows, Schedules, EffectPort {
   /** The news for flows that wait for the end of the present transaction. */
   #heldNews: (() => void)[] | undefined
   readonly #ports: TimePorts

@@ -16,8 +16,9 @@ import type {
   RecordBatch,
   RecordRange,
   SubscribeOptions,
-  TopicFacet,
+  TopicAdmin,
   TopicRules,
+  Topics,
 } from '../../contract/contract.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
 import { keptRules } from '../../contract/convention/retention.ts'
@@ -35,7 +36,7 @@ interface Topic {
   readonly groups: Map<string, MemoryGroup>
 }
 
-export class MemoryTopics implements TopicFacet {
+export class MemoryTopics implements Topics, TopicAdmin {
   readonly #clock: Clock
   readonly #calls: MemoryCalls
   readonly #checkFence: (fence: Fence) => void

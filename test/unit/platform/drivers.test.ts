@@ -5,7 +5,6 @@ import { defineQueue } from '../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../src/api/message/topic.ts'
 import { ValueCodec } from '../../../src/base/value/codec.ts'
 import type { FacetDriver } from '../../../src/contract/contract.ts'
-import { facetDriver } from '../../../src/contract/first-contract.ts'
 import { completeDriver } from '../../../src/contract/middleware/complete.ts'
 import { memoryDriver } from '../../../src/entry/testing/memory.ts'
 import { open } from '../../../src/platform/open.ts'
@@ -16,7 +15,7 @@ const events = defineTopic<number>('events')
 
 /** A driver for queues only. */
 function queueDriver() {
-  const { queues, close } = completeDriver(facetDriver(memoryDriver()))
+  const { queues, close } = completeDriver(memoryDriver())
   return { name: 'broker', queues, close } satisfies FacetDriver
 }
 
@@ -27,10 +26,10 @@ describe('`open` with several drivers', () => {
     await troupe.queue(jobs).send(1)
     await troupe.map(users).set('ann', 'Ann')
     await using _lock = await troupe.lock('nightly')
-    const locks = [await broker.lease?.locks({}), await store.lease?.locks({})]
-    expect(locks.map((each) => each?.length)).toEqual([0, 1])
-    expect((await broker.queue?.queues({}))?.map(({ name }) => name)).toEqual(['jobs'])
-    expect((await store.keyValue.get('users', 'ann', {})).value).toBeDefined()
+    const locks = [await broker.locks.locks({}), await store.locks.locks({})]
+    expect(locks.map((each) => each.length)).toEqual([0, 1])
+    expect((await broker.queueAdmin.queues({})).map(({ name }) => name)).toEqual(['jobs'])
+    expect((await store.maps.get('users', 'ann', {})).value).toBeDefined()
   })
 
   test('a Troupe whose `drivers` name no engine for a kind of data does not have this kind of data', async () => {

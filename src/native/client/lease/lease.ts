@@ -16,10 +16,12 @@ import type {
   AcquireOptions,
   CallOptions,
   Change,
+  Elections,
   Hold,
-  LeaseFacet,
   LeaseHold,
+  Leases,
   LockStatus,
+  Locks,
 } from '../../../contract/contract.ts'
 import { otherPermits } from '../../../contract/errors.ts'
 import { lockTitle } from '../../../telemetry/log/redact.ts'
@@ -62,7 +64,7 @@ const RETRY_DELAY_MS: Millis = 200
 /** The errors after which a waiting client may have lost its place in the lock's queue. */
 const PLACE_LOST = ['LEASE_LOST', 'FENCED', 'OUTCOME_UNKNOWN'] as const
 
-export class NativeLeases implements LeaseFacet {
+export class NativeLeases implements Locks, Elections, Leases {
   readonly #router: Router
   readonly #known = new RecentNames<KnownLock>()
   readonly #throttle: Throttle

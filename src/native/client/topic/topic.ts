@@ -17,8 +17,9 @@ import type {
   RecordBatch,
   RecordRange,
   SubscribeOptions,
-  TopicFacet,
+  TopicAdmin,
   TopicRules,
+  Topics,
 } from '../../../contract/contract.ts'
 import { Spread } from '../../../contract/convention/spread.ts'
 import { checkOffset, matchesPattern, partitionOf, recordsBehind } from '../../../contract/convention/topic.ts'
@@ -73,7 +74,7 @@ const KIND: Omit<RuleKind<TopicRules>, 'read'> = {
   encode: encodeTopicConfigure,
 }
 
-export class NativeTopics implements TopicFacet {
+export class NativeTopics implements Topics, TopicAdmin {
   readonly #router: Router
   readonly #rules: RuleBook<TopicRules>
   /** Chooses the partitions of records without a key. */

@@ -4,7 +4,7 @@ import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import type { FacetDriver, Hold, LeaseFacet, Maps } from '../../../../src/contract/contract.ts'
+import type { Elections, FacetDriver, Hold, Leases, Locks, Maps } from '../../../../src/contract/contract.ts'
 import { World as Engines } from '../../native/client/world.ts'
 import { openWith } from '../message/open-with.ts'
 import { openWorld, settle } from '../message/world.ts'
@@ -16,7 +16,7 @@ const never = (): Promise<never> => new Promise(() => undefined)
 function withHolds(alter: (hold: Hold, lost: AbortController) => Hold): FacetDriver {
   const { driver } = openWorld()
   const { locks: lease } = driver
-  const facet: LeaseFacet = {
+  const facet: Locks & Elections & Leases = {
     acquire: async (name, options) => {
       const lost = new AbortController()
       return alter({ ...(await lease.acquire(name, options)), lost: lost.signal }, lost)

@@ -3,7 +3,6 @@
 import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import type { QueueFacet } from '../../../../src/contract/contract.ts'
 import type { LogEvent } from '../../../../src/telemetry/log/event.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
 import { type MemoryDriver, memoryDriver } from '../../../../src/testing/memory/memory.ts'
@@ -38,7 +37,7 @@ export function openWorld(): World {
 /** A Troupe on the world's driver, with some calls of its queues replaced. */
 export function openWithQueues(
   { driver, time }: World,
-  replace: (queues: QueueFacet) => Partial<QueueFacet>,
+  replace: (queues: MemoryDriver['queues']) => Partial<MemoryDriver['queues']>,
   show?: (event: LogEvent) => void,
 ): Troupe {
   const { queues } = driver

@@ -217,7 +217,7 @@ describe('parseOptions', () => {
     const driver = memoryDriver()
     expect(parseOptions({ driver }, { TROUPE_JOIN: 'nonsense' }).driver).toBe(driver)
     expect(refusal({ driver, dataDir: './data' })).toMatchObject({ code: 'INVALID_ARGUMENT' })
-    expect(refusal({ driver: {} }).message).toContain('`driver` must be a Driver')
+    expect(refusal({ driver: {} }).message).toContain('`driver` must be a driver')
   })
 
   test('`open` refuses a driver in which a method of a supported facet is missing', () => {

@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import type { Feature } from '../../../../src/contract/contract.ts'
-import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { completeDriver } from '../../../../src/contract/middleware/complete.ts'
 import { lackingDriver } from '../../../../src/contract/middleware/lacking.ts'
 import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
@@ -58,7 +57,7 @@ describe('a driver that lacks features', () => {
   })
 
   test('Troupe calls a driver with all features directly, and other drivers through a wrapper that checks each call', () => {
-    const complete = completeDriver(facetDriver(memoryDriver()))
+    const complete = completeDriver(memoryDriver())
     expect(lackingDriver(complete, [])).toBe(complete)
   })
 })

@@ -1,6 +1,5 @@
 import { expect, test, vi } from 'vitest'
 import type { Delivery, Effect, FacetName } from '../../../../src/contract/contract.ts'
-import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../../src/contract/middleware/complete.ts'
 import { methodOf, withEffects, wrapDriver } from '../../../../src/contract/middleware/wrap.ts'
 import { operationsOf } from '../../../../src/contract/operations.ts'
@@ -9,7 +8,7 @@ import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
 const FACETS: readonly FacetName[] = ['maps', 'queues', 'queueAdmin', 'topics', 'topicAdmin', 'locks']
 
 test('a wrapper around a driver has every method of the driver, also optional ones, and runs its own methods instead of those that it replaces', async () => {
-  const driver = completeDriver(facetDriver(memoryDriver()))
+  const driver = completeDriver(memoryDriver())
   const wrapped = wrapDriver(
     driver,
     () => true,
@@ -27,7 +26,7 @@ test('a wrapper around a driver has every method of the driver, also optional on
 })
 
 test('a wrapper around a driver refuses calls that the driver lacks, even if it would replace their methods', () => {
-  const { maps } = completeDriver(facetDriver(memoryDriver()))
+  const { maps } = completeDriver(memoryDriver())
   const driver = completeDriver({ name: 'small', maps, close: async () => undefined })
   const wrapped = wrapDriver(driver, () => true, methodOf)
   expect(wrapped.maps).toBeDefined()

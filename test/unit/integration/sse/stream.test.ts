@@ -1,10 +1,9 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { required } from '../../../../src/base/assert.ts'
-import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import {
-  type Driver,
   defineMap,
   defineTopic,
+  type FacetDriver,
   memoryDriver,
   open,
   type Troupe,
@@ -127,8 +126,8 @@ test('the id of one stream opens no other source, prefix or address', async () =
 })
 
 test.each(['with maps', 'without maps'])('a client resumes in another program on an engine %s', async (kind) => {
-  const { name, topics, topicAdmin, ...others } = facetDriver(memoryDriver())
-  const driver = { ...(kind === 'with maps' && others), name, topics, topicAdmin, close: async () => {} } as Driver
+  const { name, topics, topicAdmin, ...others } = memoryDriver()
+  const driver = { ...(kind === 'with maps' && others), name, topics, topicAdmin, close: async () => {} } as FacetDriver
   const [one, other] = [await opened({ driver }), await opened({ driver })]
   const [{ lastId }] = await Promise.all([begun(one.topic(news)), begun(other.topic(news))])
   await one.topic(news).publish('missed')
@@ -139,11 +138,11 @@ test.each(['with maps', 'without maps'])('a client resumes in another program on
 })
 
 test('a stream has no ids if the engine refuses to store their key, and the log says so', async () => {
-  const [driver, warn] = [facetDriver(memoryDriver()), vi.fn<() => void>()]
+  const [driver, warn] = [memoryDriver(), vi.fn<() => void>()]
   vi.spyOn(required(driver.maps, 'maps'), 'set').mockRejectedValue(
     new TroupeError('FORBIDDEN', 'the user may only read'),
   )
-  const topic = (await opened({ driver: driver as Driver, logger: { ...console, warn } })).topic(news)
+  const topic = (await opened({ driver, logger: { ...console, warn } })).topic(news)
   const client = await begun(topic)
   await topic.publish('live')
   expect([await client.values(1), client.lastId]).toEqual([['live'], ''])

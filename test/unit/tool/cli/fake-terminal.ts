@@ -5,7 +5,6 @@ import type { TroupeParts } from '../../../../src/api/runtime/parts.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { FacetDriver } from '../../../../src/contract/contract.ts'
-import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
 import { DEV_ADDRESSES } from '../../../../src/tool/cli/client/local-cluster.ts'
@@ -39,7 +38,7 @@ export class FakeTerminal implements Terminal {
 
   /** @param parts the driver and its time; default: a memory driver in the time of the machine */
   constructor(parts: Partial<TroupeParts> = {}) {
-    const { driver = facetDriver(memoryDriver()) } = parts
+    const { driver = memoryDriver() } = parts
     this.#parts = { clock, scheduler: new RealScheduler(clock), random: new SeededRandom(1), ...parts, driver }
     this.troupe = createTroupe(this.#parts)
   }

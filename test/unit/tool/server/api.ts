@@ -6,7 +6,6 @@ import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { Clock, Scheduler } from '../../../../src/base/time.ts'
-import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
 import { SeriesStore } from '../../../../src/telemetry/metric/series.ts'
@@ -86,7 +85,7 @@ export class TestApi {
   readonly within: Connected['within']
   #api: ApiPorts | undefined
 
-  constructor(time?: Clock & Scheduler, { driver = facetDriver(memoryDriver()), seed = 1 }: Engine = {}) {
+  constructor(time?: Clock & Scheduler, { driver = memoryDriver(), seed = 1 }: Engine = {}) {
     const clock = time ?? new RealClock()
     this.clock = clock
     const random = new SeededRandom(seed)

@@ -13,7 +13,7 @@ import { TroupeError } from '../../../../../src/base/error.ts'
 import { lazy } from '../../../../../src/base/lazy.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import { ValueCodec } from '../../../../../src/base/value/codec.ts'
-import type { KeyValueFacet } from '../../../../../src/contract/contract.ts'
+import type { Maps, Watches } from '../../../../../src/contract/contract.ts'
 import { completeDriver } from '../../../../../src/contract/middleware/complete.ts'
 import { namespacedDriver } from '../../../../../src/contract/middleware/namespaced.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
@@ -39,10 +39,10 @@ const unused = {
 function handleOf<Value, Input>(
   definition: MapDefinition<Value, Input>,
   driver = memoryDriver(),
-  overrides: Partial<KeyValueFacet> = {},
+  overrides: Partial<Maps & Watches> = {},
 ): TroupeMap<Value, Input> {
   const { maps } = driver
-  const facet: KeyValueFacet = {
+  const facet: Maps & Watches = {
     get: maps.get.bind(maps),
     set: maps.set.bind(maps),
     delete: maps.delete.bind(maps),

@@ -5,8 +5,6 @@ import type { TroupeQueue } from '../../../../../src/api/message/queue/troupe-qu
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { fixedDelay } from '../../../../../src/api/message/retry.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
-import { facetDriver } from '../../../../../src/contract/first-contract.ts'
-import { asFirstContract } from '../../../../../src/testing/memory/memory.ts'
 import { openWith } from '../open-with.ts'
 import { openWorld } from '../world.ts'
 
@@ -44,11 +42,9 @@ describe('sending', () => {
 
   test('sending on a driver without queues fails with UNSUPPORTED', async () => {
     const { driver } = openWorld()
-    const { queue: _queue, ...rest } = asFirstContract(driver)
-    const send = openWith(facetDriver({ ...rest, name: 'plain' }))
-      .queue(texts)
-      .send('a')
-    await expect(send).rejects.toMatchObject({ code: 'UNSUPPORTED', details: { driver: 'plain', facet: 'queue' } })
+    const { maps, close } = driver
+    const send = openWith({ name: 'plain', maps, close }).queue(texts).send('a')
+    await expect(send).rejects.toMatchObject({ code: 'UNSUPPORTED', details: { driver: 'plain', facet: 'queues' } })
   })
 
   test('a message can carry the headers of another one, without those that the engine added', async () => {

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { parseOptions } from '../../../../../src/api/runtime/options.ts'
 import { required } from '../../../../../src/base/assert.ts'
-import { facetDriver } from '../../../../../src/contract/first-contract.ts'
 import { unsupported } from '../../../../../src/contract/middleware/lacking.ts'
 import { memoryDriver } from '../../../../../src/entry/testing/memory.ts'
 import { childEnvironment } from '../../../../../src/tool/cli/client/client-command.ts'
@@ -66,7 +65,7 @@ test('a program that a command runs gets the engine of that command, and not the
 })
 
 test('`topic publish` succeeds on an engine that does not tell the offset', async () => {
-  const driver = facetDriver(memoryDriver())
+  const driver = memoryDriver()
   const topics = required(driver.topics, 'the topics of the memory driver')
   const publish = topics.publish.bind(topics)
   topics.publish = async (...args) =>

@@ -5,8 +5,7 @@ import { defineTopic } from '../../../../../src/api/message/topic.ts'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { facetDriver } from '../../../../../src/contract/first-contract.ts'
-import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
+import { type MemoryDriver, memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
 import type { ChangedSome } from '../../../../../src/tool/server/schema/answer/queues.ts'
@@ -14,11 +13,9 @@ import { Tasks } from '../../../../../src/tool/server/service/tasks.ts'
 import { pass, planCron } from '../../../api/message/world.ts'
 import { TestApi } from '../api.ts'
 
-type Driver = ReturnType<typeof facetDriver>
-
-async function open(): Promise<{ readonly api: TestApi; readonly time: EventQueue; readonly driver: Driver }> {
+async function open(): Promise<{ readonly api: TestApi; readonly time: EventQueue; readonly driver: MemoryDriver }> {
   const time = new EventQueue()
-  const driver = facetDriver(memoryDriver({}, { clock: time, scheduler: time, planCron }))
+  const driver = memoryDriver({}, { clock: time, scheduler: time, planCron })
   return { api: await TestApi.open(time, { driver }), time, driver }
 }
 

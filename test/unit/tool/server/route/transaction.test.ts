@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
-import { facetDriver } from '../../../../../src/contract/first-contract.ts'
 import { memoryDriver } from '../../../../../src/entry/testing/memory.ts'
 import { TestApi } from '../api.ts'
 
@@ -45,7 +44,7 @@ test('one HTTP request checks revisions, changes keys of several maps, and sends
 })
 
 test('a transaction never has the values of more than 128 conditions at once', async () => {
-  const driver = facetDriver(memoryDriver())
+  const driver = memoryDriver()
   const { maps, transactions } = driver
   if (maps === undefined || transactions === undefined) throw new Error('the memory driver lacks a facet')
   const get = maps.get.bind(maps)

@@ -4,7 +4,6 @@ import { describe, expect, test } from 'vitest'
 import { required } from '../../../../../../src/base/assert.ts'
 import { mapStream } from '../../../../../../src/call/map-stream.ts'
 import { batchLost } from '../../../../../../src/contract/errors.ts'
-import { facetDriver } from '../../../../../../src/contract/first-contract.ts'
 import { defineQueue, defineTopic, fixedDelay, memoryDriver } from '../../../../../../src/entry/index.ts'
 import { run } from '../../../../../../src/tool/cli/run.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
@@ -418,7 +417,7 @@ describe('topics', () => {
   })
 
   test('`troupe topic tail` continues after its group has given a partition to another member', async () => {
-    const driver = facetDriver(memoryDriver())
+    const driver = memoryDriver()
     const topics = required(driver.topics, 'the topics of the memory driver')
     const subscribe = topics.subscribe.bind(topics)
     topics.subscribe = (...args) =>
