@@ -178,7 +178,6 @@ export type {
   QueueRate,
   QueueResultOptions,
   QueueSchemaOptions,
-  RateLimit,
   SendOptions,
 } from '../api/message/queue.ts'
 export { defineQueue } from '../api/message/queue.ts'

@@ -69,7 +69,7 @@ test.each([1000, 4000, 10_000])(
   async (per) => {
     const scene = await Scene.begin({ nodes: 3 })
     const { troupe, computer } = scene.application()
-    const queue = troupe.queue(defineQueue<number>('texts', { rate: { messages: 5, per } }))
+    const queue = troupe.queue(defineQueue<number>('texts', { rate: { limit: 5, per } }))
     const times: number[] = []
     await scene.settled(queue.sendAll(Array.from({ length: 40 }, (_, at) => at)))
     const handle = ({ value }: { value: number }): Promise<void> => {

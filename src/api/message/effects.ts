@@ -6,7 +6,6 @@
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { FLOW_HEADER, type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
-import { renamed } from '../../base/former-names.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
 import { NO_OPTIONS } from '../data/call.ts'
@@ -23,7 +22,6 @@ import type { QueueDefinition, SendOptions } from './queue.ts'
 import type { PublishOptions, TopicDefinition } from './topic.ts'
 
 const RESULT_OPTIONS: ReadonlySet<string> = new Set(['retention'])
-const FORMER_NAMES = { keep: 'retention' }
 const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 /** How long the result of a request is kept at least, so that its caller can still read it. */
 const REQUESTED_KEEP_MS: Millis = 60_000
@@ -138,8 +136,7 @@ export class EffectBuffer {
     this.#add(record instanceof Promise ? record.then(effect) : effect(record))
   }
 
-  result(queue: ValuesOption, value: unknown, given: { readonly retention?: Duration }): void {
-    const options = renamed(given, FORMER_NAMES)
+  result(queue: ValuesOption, value: unknown, options: { readonly retention?: Duration }): void {
     refuseUnknownOptions('result', options, RESULT_OPTIONS)
     const { retention = RESULT_KEEP_MS } = options
     const keep = checkedDuration('retention', retention)

@@ -9,7 +9,6 @@ import {
   shown,
 } from '../../base/argument.ts'
 import { checkedDuration, checkedDurationOrInfinity, type Duration } from '../../base/duration.ts'
-import { renamed } from '../../base/former-names.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { Unchecked } from '../../base/unchecked.ts'
 import type {
@@ -63,14 +62,6 @@ export interface QueueRate {
   readonly per: Duration
 }
 
-/** @deprecated Use {@link QueueRate}. */
-export interface RateLimit {
-  /** @deprecated Use `limit`. */
-  readonly messages: number
-  /** The length of a period in milliseconds. */
-  readonly per: Millis
-}
-
 /**
  * Options of a queue. Except for `placement`, `retry` and `history`, they are rules that all processes share. A process sends its
  * definition when it first uses the queue, and the definition that was sent last counts. But `limit`, `perKey.limit` and
@@ -122,15 +113,11 @@ export interface QueueOptions {
    */
   readonly concurrency?: number
   /** The most deliveries per period in the whole cluster. Such a queue lives in one shard. */
-  readonly rate?: QueueRate | RateLimit
+  readonly rate?: QueueRate
   /** Limits for each key. The queue still uses all shards. */
   readonly perKey?: PerKeyOptions
   /** How long dead letters are kept. Default: until somebody removes them. */
-  readonly deadLetter?: {
-    readonly retention?: Duration
-    /** @deprecated Use `retention`. */
-    readonly keep?: Millis
-  }
+  readonly deadLetter?: { readonly retention?: Duration }
   /** Whether all messages lie in one shard, so that `limit` and deduplication hold across all keys. Default false. */
   readonly single?: boolean
   /**
@@ -156,7 +143,7 @@ export interface PerKeyOptions {
   /** The most messages of a key that are handled at once. With order `'key'` this is always one. */
   readonly concurrency?: number
   /** The most deliveries of a key per period. */
-  readonly rate?: QueueRate | RateLimit
+  readonly rate?: QueueRate
   /**
    * How many messages a key may deliver in each of its turns, 1 (the default) to 1,000, for at most 1,000 keys. Keys
    * take turns, so a key with weight 3 gets three times as many deliveries as others.
@@ -313,8 +300,7 @@ function hasRules(options: QueueOptions): boolean {
 function rulesOf(options: QueueOptions): QueueRules {
   const defaults = DEFAULT_QUEUE_RULES
   const { order = defaults.order, overflow = defaults.overflow, single = defaults.single } = options
-  const { perKey = {}, deadLetter: given = {} } = options
-  const deadLetter = renamed(given, { keep: 'retention' })
+  const { perKey = {}, deadLetter = {} } = options
   refuseUnknownOptions('perKey', perKey, PER_KEY_OPTIONS)
   refuseUnknownOptions('deadLetter', deadLetter, DEAD_LETTER_OPTIONS)
   checkFlag('single', single)
@@ -359,9 +345,8 @@ function weightsOf(weights: Readonly<Record<string, number>>): Readonly<Record<s
 }
 
 /** Returns the given rate limit, or one that limits nothing. */
-export function rateOf(given: QueueRate | RateLimit | undefined): QueueRate & { readonly per: Millis } {
-  if (given === undefined) return { limit: NO_LIMIT, per: DEFAULT_QUEUE_RULES.ratePeriodMs }
-  const rate = renamed(given, { messages: 'limit' }) as QueueRate
+export function rateOf(rate: QueueRate | undefined): QueueRate & { readonly per: Millis } {
+  if (rate === undefined) return { limit: NO_LIMIT, per: DEFAULT_QUEUE_RULES.ratePeriodMs }
   refuseUnknownOptions('rate', rate, RATE_OPTIONS)
   return { limit: whole('rate.limit', rate.limit), per: checkedDuration('rate.per', rate.per, 1) }
 }

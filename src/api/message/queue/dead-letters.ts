@@ -19,7 +19,7 @@ import { isPromise } from '../../data/waiting.ts'
 import { decodeFailure, type FailureRecord } from '../failure-record.ts'
 import { checkHeaders } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'
-import { type QueueRate, type RateLimit, rateOf } from '../queue.ts'
+import { type QueueRate, rateOf } from '../queue.ts'
 import type { InspectedQueueMessage } from './inspected-message.ts'
 
 /** Options that select dead letters: those that match all given options. An undefined option is refused. */
@@ -93,7 +93,7 @@ const MOST_BYTES = 4 * 1024 * 1024
 const MOST_EXAMINED = 1000
 
 interface Sweep extends Checked<DeadLetterOptions> {
-  readonly rate?: QueueRate | RateLimit | undefined
+  readonly rate?: QueueRate | undefined
 }
 
 export interface SweepPorts {

@@ -5,7 +5,7 @@ import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, QueueStats, Sent } from '../../../contract/contract.ts'
 import type { FlowChildren, FlowOptions } from '../flow.ts'
 import type { FinishedMessage, HistoryOptions, QueueEvent, QueueEventOptions } from '../history.ts'
-import type { QueueDefinition, QueueMessage, QueueRate, RateLimit, SendOptions } from '../queue.ts'
+import type { QueueDefinition, QueueMessage, QueueRate, SendOptions } from '../queue.ts'
 import type { BatchHandler, BatchWorkOptions, Handler, HandlerContext, Worker, WorkOptions } from '../worker/handler.ts'
 import type { DeadLetterHandler, DeadLetterWorkOptions } from '../worker/notice-worker.ts'
 import type { DeadLetterOptions } from './dead-letters.ts'
@@ -98,7 +98,7 @@ export interface RedriveOptions extends DeadLetterOptions {
    * The rate at which dead letters are sent back: at most `limit` at a time, with a pause of `per` in
    * between. A message that dies again meanwhile stays dead.
    */
-  readonly rate?: QueueRate | RateLimit
+  readonly rate?: QueueRate
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Declares the handlers of messages, and the context that they get. */
 
 import type { Duration } from '../../../base/duration.ts'
-import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import type { ExpiryOptions } from '../../../contract/contract.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
 import type { FailureRecord } from '../failure-record.ts'
@@ -77,15 +77,7 @@ export interface HandlerContext<Result = unknown> {
    * If the result cannot be stored, or is too large for the flow that waits for it (64 KiB), the message is done
    * nevertheless. The calls that return the result, such as `queue.request`, then reject with the reason.
    */
-  result(
-    this: void,
-    value: Result,
-    options?: {
-      readonly retention?: Duration
-      /** @deprecated Use `retention`. */
-      readonly keep?: Millis
-    },
-  ): void
+  result(this: void, value: Result, options?: { readonly retention?: Duration }): void
   /**
    * Commits all effects so far and acknowledges the message now. The handler may continue, but can emit and change
    * nothing more through this context, so call `result` first if somebody waits for one. In `engine.within`, it counts only if that transaction commits.

@@ -62,8 +62,6 @@ export interface WorkflowOptions<Input = never, Time = Duration> {
   readonly timeout?: Time
   /** How long a finished run is kept. Its id stays taken for so long. Default 7 days. */
   readonly retention?: Time
-  /** @deprecated Use `retention`. */
-  readonly keep?: Millis
   /** Limits the runs that have begun. A run keeps its place while it waits. Further runs are `'queued'`. */
   readonly runs?: WorkflowLimits<Time>
   /** Limits the attempts of steps that execute. A run that waits needs no place. */
@@ -130,8 +128,6 @@ export interface StepOptions<Result = unknown> {
   readonly retry?: RetryPolicy<Duration>
   /** How long an attempt may take. Then it has failed with `TIMEOUT`. Default: no limit. */
   readonly attemptTimeout?: Duration
-  /** @deprecated Use `attemptTimeout`. */
-  readonly timeout?: Millis
   /** How long an attempt may go without a `heartbeat`. Then it has failed with `TIMEOUT`. Default: no limit. */
   readonly heartbeatTimeout?: Duration
   /**
