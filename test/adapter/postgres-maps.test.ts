@@ -76,14 +76,10 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     ])
   })
 
-  test('the tables of 0.2.0 keep their keys, and its statements hide expired keys and clear a `ttl`', async () => {
+  test('the tables of 0.2.0 keep their keys, and a plain write clears a `ttl`', async () => {
     const sql = await session()
     await sql(`CREATE SCHEMA ${schema}; ${RELEASED[0]}; TRUNCATE @.about; INSERT INTO @.about VALUES (1, 1, 'troupe')`)
     await sql(oldWrite('a', 5))
-    // This driver removes no keys, because it is closed after the upgrade.
-    await (await connect()).close()
-    await sql(`${oldWrite('b', 1)}; UPDATE @.entries SET expires_at = 1 WHERE key = 'b'`)
-    expect(await sql(`SELECT value FROM @.read('{counts}', '{b}')`)).toBeNull()
     const map = (await connect()).map(counts)
     expect((await map.increment('a', 1)).value).toBe(6)
     await map.touch('a', HOUR)

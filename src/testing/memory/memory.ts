@@ -54,7 +54,7 @@ export interface MemoryPorts extends TimePorts {
 /** The facets that need a clock and timers. Each of these objects has all facets of its kind of data. */
 type TimedFacets = Record<
   FacetsOfData['queues'],
-  Pick<MemoryQueues, 'consume'> & Queues & QueueAdmin & Messages & Flows & Schedules
+  Pick<MemoryQueues, 'consume'> & Omit<Queues, 'consume'> & QueueAdmin & Messages & Flows & Schedules
 > &
   Record<FacetsOfData['topics'], Topics & TopicAdmin> &
   Record<FacetsOfData['locks'], Locks & Elections & Leases> &

@@ -8,7 +8,7 @@ const OBJECTS = `(
     relname IN ('entries', 'messages', 'numbers') AS is_model
   FROM pg_class WHERE relnamespace = ${SCHEMA} AND relkind IN ('r', 'p', 'v', 'S')
   UNION ALL SELECT oid, 'ROUTINE', oid::regprocedure::text, proowner, coalesce(proacl, acldefault('f', proowner)),
-    proname IN ('read', 'send', 'take', 'publish_records', 'clock')
+    proname IN ('send', 'take', 'publish_records', 'clock')
   FROM pg_proc WHERE pronamespace = ${SCHEMA}
 )`
 

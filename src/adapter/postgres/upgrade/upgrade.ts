@@ -6,7 +6,6 @@ import { PINNED } from '../connection/session.ts'
 import { BASICS } from '../schema/basics.ts'
 import { SUBJECTS } from '../schema/schema.ts'
 import { KEPT_RIGHTS, OLD_OBJECTS } from './kept-rights.ts'
-import { RELEASED } from './released.ts'
 import { LATER_VERSIONS } from './versions.ts'
 
 /** The version of the tables that `schema/` describes. */
@@ -83,7 +82,7 @@ export function upgradeOf({ schema, codec, timeoutMs }: Upgrade): string {
     ...install(BASICS),
     ...changed.map(({ when, sql }) => runIf(when, sql)),
     runIf(isUpgrade, `DROP FUNCTION IF EXISTS ${dropped.join()}`),
-    ...[...SUBJECTS, RELEASED].flatMap(install),
+    ...SUBJECTS.flatMap(install),
     runIf(isUpgrade, KEPT_RIGHTS),
   ]
   const locked = changed.map(({ table, when }) => `${when} AND relname = '${table}'`)

@@ -49,7 +49,7 @@ test('an id is free again after its run has expired, and the new run gets nothin
   expect(await stage.result(run)).toEqual([expect.not.stringContaining(String(key)), 'two'])
 })
 
-test('nothing is left of finished runs after `keep`: no page, index, gate or alarm', async () => {
+test('nothing is left of finished runs after `retention`: no page, index, gate or alarm', async () => {
   const limit = { concurrency: 1, perKey: { concurrency: 1 } }
   const code = async (run: WorkflowRun, round: number) => {
     await run.step('large', () => 'x'.repeat(5000))
@@ -76,7 +76,7 @@ test('nothing is left of finished runs after `keep`: no page, index, gate or ala
   expect(await tool.queue(mailOf('w')).stats()).toMatchObject({ waiting: 0, delayed: 0, leased: 0, dead: 0 })
 })
 
-test('a sleep that is longer than `keep` ends at its time, and its run is not woken before', async () => {
+test('a sleep that is longer than `retention` ends at its time, and its run is not woken before', async () => {
   let replays = 0
   const long = defineWorkflow(
     'w',

@@ -5,7 +5,6 @@ import { completeDriver } from '../../../../src/contract/middleware/complete.ts'
 
 const connection = { name: 'own', close: async () => {} }
 
-// All facets of a driver of the first contract are such getters.
 test('a copy of a complete driver lacks a facet whose getter returns nothing', () => {
   const driver = Object.defineProperty({ ...connection }, 'topics', { get: () => undefined })
   expect({ ...completeDriver(driver) }).not.toHaveProperty('topics')
