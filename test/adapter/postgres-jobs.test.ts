@@ -7,6 +7,16 @@ import { listening, testJobs, until } from '../job-cases.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
+const MESSAGE = {
+  key: '',
+  payload: Uint8Array.of(1, 1),
+  headers: {},
+  delay: 0,
+  ttl: 3_600_000,
+  priority: 0,
+  deduplication: undefined,
+}
+
 let server: Postgres
 
 afterAll(endAll)
@@ -39,17 +49,8 @@ describe.skipIf(Postgres.programs() === undefined)('jobs in PostgreSQL (these te
     const driver = postgres(server.address, { schema: 'suspects' })
     await driver.connect?.({ timeout: 120_000 })
     onTestFinished(() => driver.close())
-    const message = {
-      key: '',
-      payload: Uint8Array.of(1, 1),
-      headers: {},
-      delay: 0,
-      ttl: 3_600_000,
-      priority: 0,
-      deduplication: undefined,
-    }
-    const poison = await driver.queues.send({ name: 'jobs' }, message, {})
-    const other = await driver.queues.send({ name: 'jobs' }, message, {})
+    const poison = await driver.queues.send({ name: 'jobs' }, MESSAGE, {})
+    const other = await driver.queues.send({ name: 'jobs' }, MESSAGE, {})
     const deliveries = driver.queues.consume({ name: 'jobs' }, { consumer: 'c', credit: 8, begins: true })
     let fetched = 0
     for await (const delivery of deliveries) {
@@ -60,6 +61,22 @@ describe.skipIf(Postgres.programs() === undefined)('jobs in PostgreSQL (these te
     }
     expect(await driver.messages.inspect('jobs', poison.id, {})).toMatchObject({ attempts: 3 })
     expect(await driver.messages.inspect('jobs', other.id, {})).toMatchObject({ attempts: 1 })
+  })
+
+  test('for a worker that isolates suspects, only the fourth loss of a message in a row costs an attempt', async () => {
+    const driver = postgres(server.address, { schema: 'losses' })
+    await driver.connect?.({ timeout: 120_000 })
+    onTestFinished(() => driver.close())
+    await driver.queues.send({ name: 'jobs' }, MESSAGE, {})
+    const options = { consumer: 'c', credit: 8, begins: true, isolates: true }
+    const seen: string[] = []
+    for await (const delivery of driver.queues.consume({ name: 'jobs' }, options)) {
+      const begin = delivery.begin?.bind(delivery)
+      if (begin !== undefined) await new Promise<void>(begin)
+      if (seen.push(`${delivery.losses}/${delivery.attempt}`) === 5) break
+      await server.run('UPDATE losses.messages SET lease_ends = 0')
+    }
+    expect(seen).toEqual(['0/1', '1/1', '2/1', '3/1', '3/2'])
   })
 
   testJobs((run) =>

@@ -18,11 +18,11 @@ function start(options: object, task: 'send' | 'work' | 'serve'): OsProcess {
 }
 
 /**
- * Starts the worker's process again after its handler has killed it, four times. Resolves with the output of the last
+ * Starts the worker's process again after its handler has killed it, five times. Resolves with the output of the last
  * process.
  */
 async function outlive(options: object): Promise<string> {
-  for (const task of ['send', 'work', 'work', 'work'] as const) {
+  for (const task of ['send', 'work', 'work', 'work', 'work'] as const) {
     const { signal, stdout, stderr } = await start(options, task).ended
     expect({ signal, stdout, stderr }).toMatchObject({ signal: 'SIGKILL' })
   }

@@ -255,8 +255,8 @@ describe('a program with two Troupes on one directory', () => {
         while ((await queue.stats(LONG_TIMEOUT)).dead === 0);
         process.exit()
       }`)
-    await until(() => !program.isRunning || program.stdout.split('\n').length > 5)
-    expect(program.stdout).toBe('attempt 1\nattempt 1\nattempt 1\nattempt 2\n')
+    await until(() => !program.isRunning || program.stdout.split('\n').length > 6)
+    expect(program.stdout).toBe(`${'attempt 1\n'.repeat(4)}attempt 2\n`)
   })
 
   test.runIf(process.platform === 'linux')(

@@ -94,7 +94,7 @@ test('when its worker crashes, a message follows its own attempts and backoff', 
   const queue = scene.application().troupe.queue(mails)
   const once = await scene.settled(queue.send(1, { maxAttempts: 1 }))
   const slow = await scene.settled(queue.send(2, { retry: 3_600_000 }))
-  for (let crashes = 0; crashes < 3; crashes++) {
+  for (let crashes = 0; crashes < 4; crashes++) {
     const { troupe, computer } = scene.application()
     troupe.queue(mails).work(() => new Promise(() => {}), { concurrency: 2 })
     await scene.pass(1000)

@@ -50,7 +50,7 @@ export class Solitude {
   }
 
   /** When the latest suspect that still runs has got its permit; -Infinity if none runs. */
-  get since(): Millis {
+  get #since(): Millis {
     return this.#running.at(-1)?.givenAt ?? Number.NEGATIVE_INFINITY
   }
 
@@ -80,7 +80,7 @@ export class Solitude {
     const [next] = this.#line
     this.#timer?.cancel()
     if (next === undefined) return
-    const at = this.since + byRank(WAIT_MS, next.rank)
+    const at = this.#since + byRank(WAIT_MS, next.rank)
     if (at <= clock.now()) this.#give(next)
     else this.#timer = scheduler.at(at, () => this.#give(next))
   }

@@ -61,19 +61,23 @@ export function movedMessage({ key, payload, priority, headers }: InspectedMessa
  */
 export function lossRecord(worker: string, hasEnded: boolean, losses = 0): Uint8Array {
   const what = hasEnded ? 'ended, or lost its connection,' : 'did not extend its lease'
-  const message = `${losses > 0 ? 'again, ' : ''}the worker '${worker}' ${what} while it worked on this message`
+  const message = `${LOSS_WORDS[Math.min(losses, SUSPECT_LOSSES)]}the worker '${worker}' ${what} while it worked on this message`
   return new TextEncoder().encode(JSON.stringify({ name: 'WorkerLost', message }))
 }
 
 /** After so many losses in a row, a message, run or call is a suspect. The first one is mostly a deploy or a failover. */
 export const SUSPECT_LOSSES = 2
-const LOSS_STARTS = ['{"name":"WorkerLost"', '{"name":"WorkerLost","message":"again, ']
+/** A message with so many losses is a prime suspect: it has crashed in its turn. Only its losses cost attempts. */
+export const PRIME_LOSSES = 3
+/** How the record of the first, second and each further loss begins. */
+const LOSS_WORDS = ['', 'once more, ', 'again, ']
+const LOSS_STARTS = LOSS_WORDS.map((words) => `{"name":"WorkerLost","message":"${words}`)
 
-/** Reads from the last error of a message how many workers it has lost in a row, up to `SUSPECT_LOSSES`. */
+/** Reads from the last error of a message how many workers it has lost in a row, up to `PRIME_LOSSES`. */
 export function lossesOf(error: Uint8Array | undefined): number {
   if (error === undefined) return 0
-  const text = String.fromCharCode(...error.subarray(0, 40))
-  return LOSS_STARTS.filter((start) => text.startsWith(start)).length
+  const text = String.fromCharCode(...error.subarray(0, 48))
+  return LOSS_STARTS.findLastIndex((start) => text.startsWith(start)) + 1
 }
 
 /** Returns one status for each name: a consumer is known to every shard of its queue, and workers may share a name. */

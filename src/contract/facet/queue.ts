@@ -98,7 +98,7 @@ export interface Delivery {
    * began to work on it.
    */
   readonly attempt: number
-  /** How many workers the message has lost in a row: 0, 1, or 2 for more. See {@link ConsumeOptions.isolates}. */
+  /** How many workers the message has lost in a row: 0, 1, 2, or 3 for more. See {@link ConsumeOptions.isolates}. */
   readonly losses?: number | undefined
   /** When the message was sent, by the clock of its shard's leader. */
   readonly sentAt: WallMillis
@@ -220,7 +220,7 @@ export interface ConsumeOptions {
    */
   readonly begins?: boolean
   /**
-   * Whether the consumer, which also `begins`, works alone on each message with two `losses`. The end of a lease then
+   * Whether the consumer, which also `begins`, works alone on each message with three `losses`. The end of a lease then
    * costs only such a message an attempt. An engine without `postpone` ignores this.
    */
   readonly isolates?: boolean

@@ -15,7 +15,7 @@ import type {
   Sent,
 } from '../../contract/contract.ts'
 import { backoffOf, maxAttemptsOf } from '../../contract/convention/attempts.ts'
-import { lossRecord, mergeConsumers, SUSPECT_LOSSES } from '../../contract/convention/message.ts'
+import { lossRecord, mergeConsumers, PRIME_LOSSES } from '../../contract/convention/message.ts'
 import { keptFor, keptRules } from '../../contract/convention/retention.ts'
 import { movedBeyondTtl, staleDelivery } from '../../contract/errors.ts'
 import type { MemoryCalls } from './calls.ts'
@@ -197,7 +197,7 @@ export class MemoryQueueState implements DeliveryOwner {
       const { message, consumer } = delivery
       const loss = lossRecord(consumer.name, false, delivery.losses)
       if (delivery.begunAt === undefined) this.restore(message)
-      else if (consumer.isolates && delivery.losses < SUSPECT_LOSSES) this.postpone(message, delay, loss)
+      else if (consumer.isolates && delivery.losses < PRIME_LOSSES) this.postpone(message, delay, loss)
       else this.retry(message, delay, loss)
       this.dispatch()
     })

@@ -113,10 +113,10 @@ test.for([
   expect(done).toEqual(Array(8).fill('well 1'))
   for (const queue of queues)
     expect(await all(client.queue(queue).deadLetters())).toMatchObject([{ value: 'poison', attempts: 1 }])
-  expect(seen.crashes).toBe(4)
+  expect(seen.crashes).toBe(6)
 })
 
-test('a suspect that hangs holds new messages back for 10 s, and other suspects for less than a minute', async () => {
+test('a suspect that hangs holds no new message back, and other suspects for less than a minute', async () => {
   const jobs = defineQueue<string>('jobs', { order: 'none', lease: 1000 })
   const doneAt: Record<string, number> = {}
   const { client, pass, seen, time } = supervise(none, (troupe, { crash, sleep }) =>
@@ -135,8 +135,7 @@ test('a suspect that hangs holds new messages back for 10 s, and other suspects 
   await pass(3000)
   await client.queue(jobs).send('new')
   await pass(MINUTE)
-  expect(doneAt.new).toBeGreaterThan(10_000)
-  expect(doneAt.new).toBeLessThan(13_000)
+  expect(doneAt.new).toBeLessThan(3500)
   expect(doneAt.suspect).toBeGreaterThan(30_000)
 })
 
@@ -175,7 +174,7 @@ test('a suspect that waits for a free handler keeps no permit, and is not begun 
   await pass(5 * MINUTE)
   expect(await all(client.queue(slow).deadLetters())).toMatchObject([{ value: 'poison' }])
   expect(await all(client.queue(quick).deadLetters())).toEqual([])
-  expect(seen.crashes).toBe(3)
+  expect(seen.crashes).toBe(4)
 })
 
 test('a worker whose handlers all hang gives a suspect back', async () => {
@@ -198,21 +197,90 @@ test('a worker whose handlers all hang gives a suspect back', async () => {
   expect(done).toEqual(['suspect'])
 })
 
-test('new messages do not wait for a long line of suspects', async () => {
-  const jobs = defineQueue<number>('jobs', { order: 'none', lease: 20_000 })
-  const done: number[] = []
-  const { client, pass, seen } = supervise(none, (troupe, { crash, sleep }) =>
-    troupe.queue(jobs).work(({ value }) => sleep(5000).then(() => (seen.crashes < 2 ? crash() : done.push(value))), {
-      concurrency: 40,
-    }),
-  )
-  await client.queue(jobs).sendAll(Array(40).fill(0))
-  await pass(MINUTE)
-  await client.queue(jobs).send(1)
+test.for([1, 8, 40])(
+  'with %i free handlers, new messages begin at once while suspects take turns',
+  async (concurrency) => {
+    const [jobs, others] = [
+      defineQueue<number>('jobs', { lease: 1000 }),
+      defineQueue<number>('others', { lease: 1000 }),
+    ]
+    let lives = 0
+    const [waits, suspects] = [[] as number[], { now: 0, most: 0, done: 0 }]
+    const { client, pass, seen, time } = supervise(none, (troupe, { crash, sleep }) => {
+      const handle = async ({ value }: { value: number }) => {
+        if (value > 0) return waits.push(time.now() - value)
+        if (seen.crashes < 2) await sleep(2000).then(crash)
+        suspects.most = Math.max(suspects.most, ++suspects.now)
+        await sleep(5000)
+        return [suspects.now--, suspects.done++]
+      }
+      // A suspect that runs takes one handler, as any message does.
+      troupe.queue(jobs).work(handle, { concurrency: ++lives < 3 ? 20 : concurrency + 1 })
+      troupe.queue(others).work(handle, { concurrency: 20 })
+    })
+    await Promise.all([jobs, others].map((queue) => client.queue(queue).sendAll(Array(20).fill(0))))
+    while (seen.crashes < 2) await pass(100)
+    for (let sent = 0; sent < 50; sent++) await pass(1000).then(() => client.queue(jobs).send(time.now()))
+    await pass(5 * MINUTE)
+    expect(waits).toHaveLength(50)
+    expect(Math.max(...waits)).toBeLessThan(1500)
+    expect(suspects).toEqual({ now: 0, most: 1, done: 40 })
+  },
+)
+
+/** Makes a prime suspect of each message below 0, and then sends one message a second, which is its time. */
+async function besidePrimes(primes: number, hasPeer: boolean) {
+  const jobs = defineQueue<number>('jobs', { order: 'none', lease: 1000, maxAttempts: 1 })
+  const found = { waits: [] as number[], beside: 0, running: 0, done: 0 }
+  const { client, open, driver, pass, sleep, time } = supervise(none)
+  await client.queue(jobs).sendAll(Array(primes).fill(-1))
+  let lost = 0
+  const draining = new AbortController()
+  const options = { consumer: 'a', credit: 9, begins: true, isolates: true, draining: draining.signal }
+  for await (const each of driver.queues.consume(jobs, options)) {
+    each.begin?.(() => {})
+    if (++lost === 3 * primes) draining.abort()
+    if (lost % primes === 0) await pass(1000)
+    if (draining.signal.aborted) break
+  }
+  const handle = async ({ value }: { value: number }) => {
+    if (value > 0) {
+      found.beside += found.running
+      return found.waits.push(time.now() - value)
+    }
+    found.running++
+    await sleep(8000)
+    return [found.running--, found.done++]
+  }
+  open().queue(jobs).work(handle, { concurrency: 8 })
+  await pass(1500)
+  if (hasPeer)
+    open()
+      .queue(jobs)
+      .work(({ value }) => found.waits.push(time.now() - value), { concurrency: 8 })
+  for (let sent = 0; sent < 30; sent++) await pass(1000).then(() => client.queue(jobs).send(time.now()))
   await pass(2 * MINUTE)
-  expect(done).toContain(1)
-  await pass(5 * MINUTE)
-  expect(done).toHaveLength(41)
+  expect([found.done, found.waits.length, found.beside]).toEqual([primes, 30, 0])
+  return Math.max(...found.waits)
+}
+
+test('while a prime suspect runs alone, other workers get the new messages', async () => {
+  expect(await besidePrimes(1, true)).toBeLessThan(1000)
+})
+
+test('the only worker handles new messages between its prime suspects', async () => {
+  expect(await besidePrimes(4, false)).toBeLessThan(8500)
+})
+
+test('new messages that crash their program beside suspects make no healthy message a dead letter', async () => {
+  const jobs = defineQueue<boolean>('jobs', { order: 'none', lease: 1000, maxAttempts: 1 })
+  const { client, pass } = supervise(none, (troupe, { crash, sleep }) =>
+    troupe.queue(jobs).work(({ value }) => (value ? sleep(1500).then(crash) : sleep(4000)), { concurrency: 16 }),
+  )
+  for (let sent = 1; sent <= 40; sent++) await pass(700).then(() => client.queue(jobs).send(sent % 8 === 0))
+  await pass(10 * MINUTE)
+  expect((await all(client.queue(jobs).deadLetters())).map(({ value }) => value)).toEqual(Array(5).fill(true))
+  expect(await client.queue(jobs).stats()).toMatchObject({ waiting: 0, delayed: 0 })
 })
 
 test('a stop that runs out of time costs a message no attempt, and makes it no suspect', async () => {
@@ -318,7 +386,7 @@ test('timers fire beside one that crashes its program, and only that one becomes
   await pass(10 * MINUTE)
   expect(await until(Promise.all(tills.map((each) => each.get())))).toEqual([0, 1, 1, 1])
   expect(await all(client.queue(till.timers).deadLetters())).toMatchObject([{ key: '0' }])
-  expect(seen.crashes).toBe(3)
+  expect(seen.crashes).toBe(4)
 })
 
 test('a batch that crashes its group comes ever more rarely, is named, and costs messages no attempt', async () => {
@@ -396,4 +464,25 @@ test('other partitions go on beside a batch that crashes its group, and its own 
     true,
   ])
   expect(done.flat()).toHaveLength(20)
+})
+
+test('other partitions go on while a batch waits for its turn behind a suspect', async () => {
+  const jobs = defineQueue<number>('jobs', { lease: 100 })
+  const events = defineTopic<number>('events', { partitions: 2 })
+  const done: number[] = []
+  const { client, pass, seen } = supervise(none, async (troupe, { crash, sleep }) => {
+    troupe.queue(jobs).work(() => (seen.crashes === 0 ? sleep(100).then(crash) : never()))
+    await sleep(500)
+    const options = { group: 'books', from: 'earliest', autoCommit: true } as const
+    for await (const { partition } of troupe.topic(events).subscribe(options)) {
+      if (seen.crashes < 2) await crash()
+      done.push(partition)
+    }
+  })
+  await Promise.all(Array.from({ length: 20 }, (_, at) => client.topic(events).publish(1, { key: `${at}` })))
+  await client.queue(jobs).send(1)
+  await pass(10_000)
+  expect(done).toHaveLength(1)
+  await pass(MINUTE)
+  expect(done.toSorted((a, b) => a - b)).toEqual([0, 1])
 })

@@ -6,7 +6,8 @@ import { PLANNED, PLPGSQL } from './sql.ts'
 
 /** How many workers a message has lost in a row, as `lossesOf` reads it. */
 export const LOSSES = `CASE WHEN position('"WorkerLost"' IN substr(last_error, 1, 24)) > 0
-      THEN 1 + (position('"again, ' IN substr(last_error, 1, 48)) > 0)::int ELSE 0 END`
+      THEN 1 + (position('"once more, ' IN substr(last_error, 1, 56)) > 0)::int
+        + 2 * (position('"again, ' IN substr(last_error, 1, 48)) > 0)::int ELSE 0 END`
 const LIVE = "FROM @.messages WHERE queue = in_queue AND deduplication = k.id AND state <> 'dead'"
 
 /** Returns the SQL for the earliest time of each queue that has such rows. It reads one entry of an index for each. */
@@ -38,9 +39,9 @@ BEGIN
       CONTINUE;
     END IF;
     PERFORM @.fail(in_queue, late.id, convert_to(json_build_object('name', 'WorkerLost', 'message',
-      CASE WHEN late.losses > 0 THEN 'again, ' ELSE '' END ||
+      CASE late.losses WHEN 0 THEN '' WHEN 1 THEN 'once more, ' ELSE 'again, ' END ||
       format('the worker ''%s'' did not extend its lease while it worked on this message', late.consumer))::text, 'UTF8'),
-      0, late.token > 0 OR late.losses = 2);
+      0, late.token > 0 OR late.losses = 3);
   END LOOP;
   ids := ARRAY(
     SELECT id FROM @.messages WHERE queue = in_queue AND expires_at <= moment AND state NOT IN ('dead', 'next')

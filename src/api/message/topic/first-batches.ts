@@ -17,6 +17,8 @@ const KEEP_MS: Millis = 3_600_000
 const CALL = { timeout: 1000 } as const
 /** The pauses after the crashes of a batch that ran alone. Other partitions go on meanwhile. */
 const PAUSES: Pauses = { firstMs: 2000, longestMs: 300_000 }
+/** The pause of a partition whose batch has not got the permit. Each pause ends with a rebalance of the group. */
+const BUSY_MS: Millis = 10_000
 /** An error that leaves the loop ends the process within this time, unless somebody catches it. */
 const EXIT_MS: Millis = 1000
 
@@ -120,9 +122,14 @@ export class FirstBatches {
       const given = new Promise<void>((resolve) => {
         this.#permit = solitude.ask(crashes - 1, resolve)
       })
-      await waitAtMost(this.#parts, PAUSES.longestMs, given, signal)
+      await waitAtMost(this.#parts, CALL.timeout, given, signal)
     }
     if (signal.aborted) return crashes === 0
+    if (crashes > 0 && this.#permit?.isGiven !== true) {
+      this.#permit?.end()
+      this.#paused.set(partition, clock.now() + BUSY_MS)
+      return false
+    }
     this.#key = key
     const mark: BatchMark = [offset, crashes + 1, solitude.id]
     await this.#maps.set(MARKS, key, codec.encode(mark), { ...CALL, ttl: KEEP_MS })

@@ -312,7 +312,7 @@ export class QueueWorker<Value, Input> implements Worker {
     }
     const run = new HandlerRun(this.#parts, this.#definition, delivered, this.#scheduleRenewal)
     this.#scheduleRenewal(run.renewAt)
-    if (delivered.losses === SUSPECT_LOSSES) this.#suspectsOf().add(run)
+    if ((delivered.losses ?? 0) >= SUSPECT_LOSSES) this.#suspectsOf().add(run)
     else this.#waiting.push(run)
     this.#start()
   }
@@ -321,7 +321,7 @@ export class QueueWorker<Value, Input> implements Worker {
     this.#suspects ??= new Suspects(this.#parts, {
       running: this.#running,
       prefetch: this.#prefetch,
-      hasRoom: () => this.#busy < this.#concurrency,
+      freeHandlers: () => this.#concurrency - this.#busy,
       begin: (run) => this.#begin([run]),
       wake: () => this.#start(),
     })
@@ -330,8 +330,8 @@ export class QueueWorker<Value, Input> implements Worker {
 
   #start(): void {
     const { batch } = this.#work
-    const isOpen = !this.#draining.signal.aborted && this.#suspects?.serve() !== true
-    while (isOpen && !this.#draining.signal.aborted && this.#busy < this.#concurrency) {
+    if (!this.#draining.signal.aborted) this.#suspects?.serve()
+    while (this.#suspects?.isQuiet !== true && !this.#draining.signal.aborted && this.#busy < this.#concurrency) {
       if (batch !== undefined && !this.#gather(batch)) break
       if (this.#waiting.length === 0) break
       const runs = this.#waiting.splice(0, this.#size)
@@ -372,6 +372,7 @@ export class QueueWorker<Value, Input> implements Worker {
   }
 
   #excess(): number {
+    if (this.#suspects?.isQuiet === true) return this.#waiting.length
     const free = (this.#concurrency - this.#busy) * this.#size
     return this.#waiting.length - free - this.#prefetch
   }

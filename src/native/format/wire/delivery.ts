@@ -62,7 +62,7 @@ export function writeConsumeRequest(writer: ByteWriter, request: ConsumeRequest)
     writer.u32(attempt)
     writer.u53(begunMs)
   }
-  writer.u8(request.isolates === true ? ISOLATES + (request.losses ?? 0) : 1)
+  writer.u8(request.isolates === true ? ISOLATES + swapLosses(request.losses ?? 0) : 1)
   if (request.serial !== undefined) writer.u53(request.serial)
 }
 
@@ -73,7 +73,7 @@ export function readConsumeRequest(reader: ByteReader): ConsumeRequest {
   const readsPriorities = reader.remaining > 0
   const losses = (readsPriorities ? reader.u8() : 0) - ISOLATES
   const optional = {
-    ...(losses >= 0 && { isolates: true, losses }),
+    ...(losses >= 0 && { isolates: true, losses: swapLosses(losses) }),
     ...(reader.remaining > 0 && { serial: reader.u53() }),
   }
   return { ...request, claims, readsSentIds: true, readsPriorities, ...optional }
@@ -192,7 +192,12 @@ export function writeAttemptLimit(writer: ByteWriter, attemptMs: number): void {
 /** Writes how many workers a message has lost in a row, before its delivery. */
 export function writeLosses(writer: ByteWriter, losses: number): void {
   writer.u53(LOSSES)
-  writer.u8(losses)
+  writer.u8(swapLosses(losses))
+}
+
+/** On the wire, 2 stands for three losses and 3 for two, because 2 has always meant that the next loss costs an attempt. */
+function swapLosses(losses: number): number {
+  return losses < 2 ? losses : losses ^ 1
 }
 
 /**
@@ -221,7 +226,7 @@ export function readDelivery(reader: ByteReader): Delivery {
   let token = reader.u53()
   for (; token <= LOSSES; token = reader.u53()) {
     if (token === SENT_ID) sentId = reader.u53()
-    else if (token === LOSSES) losses = reader.u8()
+    else if (token === LOSSES) losses = swapLosses(reader.u8())
     else attemptMs = reader.u53()
   }
   const id = reader.u53()

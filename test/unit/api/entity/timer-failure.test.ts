@@ -109,7 +109,7 @@ test('a cron timer goes on, and calls its hook, although its program has ended i
   const { open, until, pass } = openWorld(({ queues }) => {
     const consume = async function* (...given: Parameters<typeof queues.consume>) {
       for await (const delivery of queues.consume(...given))
-        if (++lost > 4) yield delivery
+        if (++lost > 5) yield delivery
         else delivery.begin?.(() => {})
     }
     return { queues: replacing(queues, { consume }) }

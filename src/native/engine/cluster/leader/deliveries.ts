@@ -3,7 +3,7 @@
 import { required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
-import { lossRecord, SUSPECT_LOSSES } from '../../../../contract/convention/message.ts'
+import { lossRecord, PRIME_LOSSES } from '../../../../contract/convention/message.ts'
 import type { ConsumerStatus } from '../../../../contract/model/status.ts'
 import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import {
@@ -586,7 +586,7 @@ export class Deliveries {
     const { name, queue, isClosed, isolates } = consumer
     const queues = this.#ports.queues()
     const losses = queues.lossesOf(queue, message)
-    const isSpared = isolates && losses < SUSPECT_LOSSES && this.#ports.level() >= LEVEL_0_2
+    const isSpared = isolates && losses < PRIME_LOSSES && this.#ports.level() >= LEVEL_0_2
     const kind = isSpared ? QUEUE_COMMAND.postpone : QUEUE_COMMAND.retry
     const error = lossRecord(name, isClosed, losses)
     const delay = queues.backoffOf(queue, message)

@@ -72,17 +72,17 @@ async function openScene(): Promise<Scene> {
 }
 
 describe('a worker whose process is killed', () => {
-  test('from the third killed worker on, a message has failed an attempt, and the dead letter names the last worker', async () => {
+  test('from the fourth killed worker on, a message has failed an attempt, and the dead letter names the last worker', async () => {
     const scene = await openScene()
-    for (const name of ['A', 'B', 'C', 'D']) {
+    for (const name of ['A', 'B', 'C', 'D', 'E']) {
       const worker = scene.work(name)
       if (name === 'A') await scene.send('poison')
       await scene.cluster.run(3000)
-      expect(worker.begun).toEqual([`poison#${name === 'D' ? 2 : 1}`])
+      expect(worker.begun).toEqual([`poison#${name === 'E' ? 2 : 1}`])
       scene.cluster.kill(worker.driver)
     }
     await scene.cluster.run(3000)
-    const why = "again, the worker 'D' ended, or lost its connection, while it worked on this message"
+    const why = "again, the worker 'E' ended, or lost its connection, while it worked on this message"
     expect(await scene.deadLetters()).toEqual([['poison', 2, why]])
   })
 
@@ -104,12 +104,12 @@ describe('a worker whose process is killed', () => {
 describe('a process that is killed together with its own node', () => {
   const notes = (): Work => ({ notes: new SimulatedNotes() })
 
-  test('a process that was killed reports at its next start which messages it was handling, and only a suspect has failed an attempt', async () => {
+  test('a process that was killed reports at its next start which messages it was handling, and only a prime suspect has failed an attempt', async () => {
     const scene = await openScene()
     const options = notes()
     await scene.send('poison')
     const begun: string[] = []
-    for (let lives = 0; lives < 4; lives++) {
+    for (let lives = 0; lives < 5; lives++) {
       const worker = scene.work('A', undefined, options)
       await scene.cluster.run(3000)
       begun.push(...worker.begun)
@@ -117,7 +117,7 @@ describe('a process that is killed together with its own node', () => {
       scene.cluster.kill(worker.driver)
       await scene.cluster.run(3000)
     }
-    expect(begun).toEqual(['poison#1', 'poison#1', 'poison#1', 'poison#2'])
+    expect(begun).toEqual(['poison#1', 'poison#1', 'poison#1', 'poison#1', 'poison#2'])
   })
 
   test.each([0, 3000])(
@@ -127,7 +127,7 @@ describe('a process that is killed together with its own node', () => {
       const options = notes()
       let worker = scene.work('A', undefined, options)
       await scene.send('poison')
-      for (const attempt of [1, 1, 2]) {
+      for (const attempt of [1, 1, 1, 2]) {
         scene.cluster.kill(worker.driver)
         await scene.cluster.run(pause)
         worker = scene.work('A', undefined, options)
