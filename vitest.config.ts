@@ -41,10 +41,15 @@ const COMMON = {
 }
 
 /**
- * With `--mode built`, tests import the compiled modules in `dist/` instead of `src/`. Node loads and runs them faster
- * than vitest runs the sources. `npm test` uses this mode, because it has compiled them.
+ * With `--mode built`, tests import the compiled modules in `dist/` instead of `src/` and `test/workload/`. Node loads
+ * and runs them faster than vitest runs the sources. `npm test` uses this mode, because it has compiled them.
  */
-const BUILT = { alias: [{ find: /^((?:\.\.\/)+)src\/(.*)\.ts$/, replacement: '$1dist/$2.js' }] }
+const BUILT = {
+  alias: [
+    { find: /^((?:\.\.\/)+)src\/(.*)\.ts$/, replacement: '$1dist/$2.js' },
+    { find: /^((?:\.\.\/)+)workload\/(.*)\.ts$/, replacement: '../$1dist/workload/$2.js' },
+  ],
+}
 
 export default defineConfig(({ mode }) => {
   const project = (name: string, test: ProjectConfig) => ({

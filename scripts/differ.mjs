@@ -27,7 +27,7 @@ const values = readOptions(import.meta.url, {
   dist: { type: 'string', default: join(root, 'dist') },
 })
 const { compare, describeDifference, drawProgram, shrink } = await import(
-  pathToFileURL(join(resolve(values.dist), 'testing/simulation/run/differing.js')).href
+  pathToFileURL(join(resolve(values.dist), 'workload/runner/differing.js')).href
 )
 const first = Number(values.seed ?? values.from)
 let last = values.seed === undefined ? first + Number(values.seeds) : first + 1

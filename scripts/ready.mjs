@@ -1,6 +1,6 @@
 /**
- * Installs dependencies if they differ from the lockfile. Compiles `src` to `dist`, bundles it into `bundle`, and builds
- * the web console into `dist/console`, if they are out of date.
+ * Installs dependencies if they differ from the lockfile. Compiles `src` to `dist` and `test/workload` to `dist/workload`,
+ * bundles `src` into `bundle`, and builds the web console into `dist/console`, if they are out of date.
  *
  * With `install` it builds nothing. With `package` it installs and builds only what the package needs: npm runs that
  * for an install from a git URL.
@@ -16,6 +16,7 @@ const source = join(root, 'src')
 const output = join(root, 'dist')
 const consoleSource = join(root, 'console')
 const consoleOutput = join(output, 'console')
+const workloadOutput = join(output, 'workload')
 const BUNDLE_SETTINGS = [
   'package.json',
   'package-lock.json',
@@ -34,6 +35,7 @@ refuseOldNode()
 if (!isInstalled()) install()
 if (goal !== 'install') {
   if (needsTools && !isCompiled()) compile()
+  if (needsTools && !areWorkloadsCompiled()) compileWorkloads()
   if (!isBundled()) bundle()
   if (!isConsoleBuilt()) buildConsole()
 }
@@ -108,6 +110,14 @@ function compile() {
   run(process.execPath, [join(root, 'node_modules/@typescript/native/bin/tsc'), '-p', join(root, 'tsconfig.json')])
 }
 
+function areWorkloadsCompiled() {
+  return isNewer(workloadOutput, [join(root, 'scripts/workloads.mjs'), ...treeOf(join(root, 'test/workload'))])
+}
+
+function compileWorkloads() {
+  run(process.execPath, [join(root, 'scripts/workloads.mjs')])
+}
+
 /** The bundler writes its files in `dist` last, over those of the compiler. */
 function isBundled() {
   const last = join(output, 'cli/main.js')
@@ -123,9 +133,10 @@ function bundle() {
   run(process.execPath, [join(root, 'scripts/bundle.mjs')])
 }
 
-/** All files in `dist` except those of the console. */
+/** All files in `dist` except those of the console and the workloads. */
 function outputsOfSource() {
-  return filesIn(output).filter((path) => !join(output, path).startsWith(join(consoleOutput, '/')))
+  const others = [consoleOutput, workloadOutput].map((folder) => join(folder, '/'))
+  return filesIn(output).filter((path) => !others.some((folder) => join(output, path).startsWith(folder)))
 }
 
 function isConsoleBuilt() {

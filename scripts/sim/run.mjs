@@ -1,7 +1,7 @@
 /** Runs one seed of a workload, for `npm run sim` and for the search for planted bugs. */
 
 import { join, resolve } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { pathToFileURL } from 'node:url'
 
 /** @typedef {{ seed: number, workload: string }} Task */
 
@@ -17,35 +17,12 @@ function load(dist, module) {
 }
 
 /**
- * Compiles a workload of test/workload, because Node 20 runs no TypeScript. Its imports of `src` lead to `dist`.
- * @param {string} dist
- * @param {string} name
- */
-async function loadOwn(dist, name) {
-  const { build } = await import('rolldown')
-  const { output } = await build({
-    input: fileURLToPath(new URL(`../../test/workload/${name}.ts`, import.meta.url)),
-    write: false,
-    plugins: [
-      {
-        name: 'dist',
-        resolveId(id) {
-          const [, module] = /^\.\.\/\.\.\/src\/(.*)\.ts$/.exec(id) ?? []
-          return module && { id: pathToFileURL(join(resolve(dist), `${module}.js`)).href, external: true }
-        },
-      },
-    ],
-  })
-  return import(`data:text/javascript,${encodeURIComponent(`${output[0].code}\n//# sourceURL=${name}.js`)}`)
-}
-
-/**
  * The names of all workloads.
  * @param {string} dist
  * @returns {Promise<string[]>}
  */
 export async function workloadsOf(dist) {
-  const { WORKLOADS } = await load(dist, 'entry/simulation.js')
+  const { WORKLOADS } = await load(dist, 'workload/runner/simulate-workload.js')
   return ['map', 'differing', ...WORKLOADS, 'platform', 'register', 'founding', 'runs', 'gray']
 }
 
@@ -67,8 +44,8 @@ export function hasRegisters(workload) {
 export async function historyText(dist, workload, history) {
   if (hasRegisters(workload)) return history.toJsonLines()
   if (workload === 'accounts') {
-    const { transactionsOf } = await load(dist, 'testing/simulation/check/accounts.js')
-    return (await load(dist, 'testing/simulation/check/serializability.js')).toJsonLines(transactionsOf(history))
+    const { transactionsOf } = await load(dist, 'workload/check/accounts.js')
+    return (await load(dist, 'workload/check/serializability.js')).toJsonLines(transactionsOf(history))
   }
   /** @type {(_: string, value: unknown) => unknown} */
   const plain = (_, value) => (typeof value === 'bigint' ? String(value) : value)
@@ -101,11 +78,12 @@ export async function runSeed(dist, { seed, workload }, choice = {}) {
       .replace(/file:\S+\//g, '')
   if (workload === 'differing') return runProgram(dist, seed)
   if (workload === 'founding')
-    return (await load(dist, 'testing/simulation/run/founding.js')).simulateFounding(seed, choice.print)
-  if (workload === 'gray') return (await loadOwn(dist, 'gray')).simulateGray(seed, choice.print)
-  if (workload === 'platform') return (await loadOwn(dist, 'platform')).simulatePlatform({ ...choice, seed })
-  if (workload === 'runs') return (await load(dist, 'testing/runs/simulate.js')).simulateRuns(seed, choice)
-  const { simulate, simulateWorkload } = await load(dist, 'entry/simulation.js')
+    return (await load(dist, 'workload/runner/founding.js')).simulateFounding(seed, choice.print)
+  if (workload === 'gray') return (await load(dist, 'workload/gray.js')).simulateGray(seed, choice.print)
+  if (workload === 'platform') return (await load(dist, 'workload/platform.js')).simulatePlatform({ ...choice, seed })
+  if (workload === 'runs') return (await load(dist, 'workload/runs/simulate.js')).simulateRuns(seed, choice)
+  const { simulate } = await load(dist, 'workload/runner/simulate.js')
+  const { simulateWorkload } = await load(dist, 'workload/runner/simulate-workload.js')
   // An emptied cluster is idle for more than an hour, which one node simulates twenty times as fast as three.
   const options = { ...(workload === 'emptied' ? { nodes: 1 } : {}), ...choice, seed }
   if (!hasRegisters(workload)) return simulateWorkload({ ...options, workload })
@@ -118,7 +96,7 @@ export async function runSeed(dist, { seed, workload }, choice = {}) {
  * @param {number} seed
  */
 async function runProgram(dist, seed) {
-  const { compare, describeDifference, drawProgram } = await load(dist, 'testing/simulation/run/differing.js')
+  const { compare, describeDifference, drawProgram } = await load(dist, 'workload/runner/differing.js')
   /** @type {any} */
   let cluster
   const program = drawProgram(seed, CALLS)

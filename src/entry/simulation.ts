@@ -1,9 +1,6 @@
 /** The simulation: a whole cluster in one process on virtual time, with faults drawn from a seed. */
 
 export type { MachineLimits } from '../native/engine/machine/table/limits.ts'
-export type { History, Nanos, Operation, RegisterCall, RegisterReply } from '../testing/simulation/check/history.ts'
-export type { CheckOptions, Stuck, Verdict } from '../testing/simulation/check/linearizability.ts'
-export { checkLinearizable } from '../testing/simulation/check/linearizability.ts'
 export type {
   Application,
   ApplicationContext,
@@ -11,12 +8,6 @@ export type {
   ApplicationResult,
 } from '../testing/simulation/cluster/application.ts'
 export { simulateApplication } from '../testing/simulation/cluster/application.ts'
-export type { SimulationOptions, SimulationResult } from '../testing/simulation/run/simulate.ts'
-export { simulate } from '../testing/simulation/run/simulate.ts'
-export type { WorkloadName, WorkloadOptions, WorkloadResult } from '../testing/simulation/run/simulate-workload.ts'
-export { simulateWorkload, WORKLOADS } from '../testing/simulation/run/simulate-workload.ts'
-export type { RareState } from '../testing/simulation/world/coverage.ts'
-export { STATES } from '../testing/simulation/world/coverage.ts'
 export type { LinkQuality } from '../testing/simulation/world/link.ts'
 export type { PartitionKind } from '../testing/simulation/world/partition.ts'
 export { PARTITIONS } from '../testing/simulation/world/partition.ts'

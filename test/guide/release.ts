@@ -19,6 +19,8 @@ export interface Release {
 }
 
 const PATHS = ['README.md', 'docs/guide', 'docs/reference', 'examples', 'test/guide', 'test/examples']
+/** The exports that the changelog lists as gone, each with its comma. It also replaces `Driver` by `FacetDriver`. */
+const GONE = /\b(keyValueConformance|simulate|simulateWorkload|checkLinearizable|History)\b,?/g
 
 export async function unpack(): Promise<Release> {
   const folder = join(root, 'temp', 'released')
@@ -35,9 +37,8 @@ export async function unpack(): Promise<Release> {
   const examples = [...files]
     .filter(([path]) => path.startsWith('docs/reference/api/'))
     .flatMap(([, text]) => examplesIn(text))
-    .filter((example) => !example.includes('keyValueConformance'))
-  // The changelog has these steps: `FacetDriver` and `conformance` replace the first driver contract.
-  const reader = API_READER.replace(/\bDriver\b/g, 'FacetDriver').replace(/.*keyValueConformance.*/, '')
+    .filter((example) => example.search(GONE) < 0)
+  const reader = API_READER.replace(GONE, '').replace(/\bDriver\b/g, 'FacetDriver')
   const patterns = patternPrograms(await import(join(folder, 'test/guide/patterns.ts')))
   const others = { api: apiProgram(reader, examples), ...patterns }
   return { folder, textOf, pages: PAGES, others, output: OUTPUT }

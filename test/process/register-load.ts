@@ -9,7 +9,7 @@ import {
   type Operation,
   type RegisterCall,
   type RegisterReply,
-} from '../../src/testing/simulation/check/history.ts'
+} from '../workload/check/history.ts'
 import { pace } from './pace.ts'
 
 /** The number of keys in use at a time, and how long each is used: long histories of a key are expensive to check. */

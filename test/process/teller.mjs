@@ -14,10 +14,8 @@ const TURN_MS = 50
 /** Porcupine needs memory for the square of the calls on one book. */
 const BOOK_MS = 10_000
 
-/** @type {typeof import('../../src/testing/simulation/workload/accounts/teller.ts')} */
-const { Teller } = await import(
-  new URL('../../dist/testing/simulation/workload/accounts/teller.js', import.meta.url).href
-)
+/** @type {typeof import('../workload/accounts/teller.ts')} */
+const { Teller } = await import(new URL('../../dist/workload/accounts/teller.js', import.meta.url).href)
 
 const [name = '', path = '', addresses = '', start = ''] = process.argv.slice(2)
 const file = openSync(path, 'a')

@@ -4,8 +4,8 @@ import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { lostValue } from '../../src/base/value/lost-value.ts'
 import { CATALOGUE } from '../../src/contract/convention/catalogue.ts'
-import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { MemoryArchive } from '../memory-archive.ts'
+import { Fleet } from '../workload/fleet.ts'
 import {
   backedUp,
   begin,

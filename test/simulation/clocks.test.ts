@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import type { Millis } from '../../src/base/time.ts'
 import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/entry/index.ts'
-import { simulateWorkload } from '../../src/entry/simulation.ts'
 import { LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { EPOCH } from '../../src/testing/simulation/world/event-queue.ts'
+import { simulateWorkload } from '../workload/runner/simulate-workload.ts'
 import { Scene } from './scene.ts'
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000]

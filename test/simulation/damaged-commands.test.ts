@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../src/base/random.ts'
 import { Shard } from '../../src/native/engine/machine/shard/shard.ts'
-import { compare, drawProgram } from '../../src/testing/simulation/run/differing.ts'
+import { compare, drawProgram } from '../workload/runner/differing.ts'
 
 /** Numbers at the limits of their types, as bytes of a command. */
 const EXTREMES = [

@@ -1,12 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { defineQueue } from '../../src/entry/index.ts'
-import {
-  compare,
-  type Difference,
-  describeDifference,
-  drawProgram,
-  shrink,
-} from '../../src/testing/simulation/run/differing.ts'
+import { compare, type Difference, describeDifference, drawProgram, shrink } from '../workload/runner/differing.ts'
 import { Scene } from './scene.ts'
 
 const describeResult = (found: Difference | undefined): string =>

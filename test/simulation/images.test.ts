@@ -9,8 +9,8 @@ import { examineDirectory, giveUpDamage } from '../../src/native/engine/cluster/
 import { withParity } from '../../src/native/engine/host/snapshot/parity.ts'
 import { damagedBlock } from '../../src/native/engine/records/cold-store.ts'
 import { LEVEL, LEVEL_0_2 } from '../../src/native/format/command/level.ts'
-import { catchUp } from '../../src/testing/simulation/run/catch-up.ts'
 import type { VirtualDisk } from '../../src/testing/simulation/world/disk.ts'
+import { catchUp } from '../workload/runner/catch-up.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const texts = defineMap<string>('texts')

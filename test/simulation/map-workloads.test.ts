@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest'
-import { type FaultKind, simulateWorkload } from '../../src/entry/simulation.ts'
-import type { AccountEvent } from '../../src/testing/simulation/check/accounts.ts'
-import { transactionsOf } from '../../src/testing/simulation/check/accounts.ts'
-import type { AtomicCall } from '../../src/testing/simulation/check/atomics.ts'
-import type { Life, Watched } from '../../src/testing/simulation/check/expiry.ts'
+import type { FaultKind } from '../../src/entry/simulation.ts'
+import type { AccountEvent } from '../workload/check/accounts.ts'
+import { transactionsOf } from '../workload/check/accounts.ts'
+import type { AtomicCall } from '../workload/check/atomics.ts'
+import type { Life, Watched } from '../workload/check/expiry.ts'
+import { simulateWorkload } from '../workload/runner/simulate-workload.ts'
 
 const SIZE = { seed: 12, nodes: 3, shards: 2, duration: '15s' } as const
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { simulate } from '../../src/testing/simulation/run/simulate.ts'
+import { simulate } from '../workload/runner/simulate.ts'
 
 /** Seeds with five nodes whose options concern members; see `optionsOf` in `src/testing/simulation/world/scenario.ts`. */
 const SEEDS = [9, 19, 29, 39, 49, 59]

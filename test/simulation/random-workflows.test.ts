@@ -1,7 +1,7 @@
 /** Seeds of the workload `runs`, which draws the code of its workflows. */
 
 import { expect, test } from 'vitest'
-import { simulateRuns } from '../../src/testing/runs/simulate.ts'
+import { simulateRuns } from '../workload/runs/simulate.ts'
 
 const SEEDS = Array.from({ length: 40 }, (_, at) => at + 1)
 

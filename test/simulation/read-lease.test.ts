@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { defineMap } from '../../src/entry/index.ts'
-import { History } from '../../src/testing/simulation/check/history.ts'
-import { checkLinearizable } from '../../src/testing/simulation/check/linearizability.ts'
-import { simulate } from '../../src/testing/simulation/run/simulate.ts'
+import { History } from '../workload/check/history.ts'
+import { checkLinearizable } from '../workload/check/linearizability.ts'
+import { simulate } from '../workload/runner/simulate.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 /** Every tenth seed of the simulation lets leaders answer reads under a lease. */

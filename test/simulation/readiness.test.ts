@@ -3,7 +3,7 @@
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { defineMap, defineQueue, defineTopic, defineWorkflow, type Troupe } from '../../src/entry/index.ts'
 import { MemoryBudget } from '../../src/native/engine/cluster/node/shared/memory-budget.ts'
-import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
+import { Fleet } from '../workload/fleet.ts'
 import { Replica } from './replica.ts'
 import { Scene } from './scene.ts'
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type PaxosMap } from '../../src/entry/index.ts'
-import { simulate } from '../../src/entry/simulation.ts'
 import { sizeOf } from '../campaign.ts'
+import { simulate } from '../workload/runner/simulate.ts'
 import { Scene } from './scene.ts'
 
 const flags = defineMap<number>('flags', { consensus: 'paxos' })

@@ -5,8 +5,8 @@ import { defineMap } from '../../src/api/data/map/map.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import type { ClusterStatus } from '../../src/contract/contract.ts'
 import { isCopying } from '../../src/native/engine/protocol/paxos/acceptors.ts'
-import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { findProblems } from '../../src/tool/server/diagnosis/problems.ts'
+import { Fleet } from '../workload/fleet.ts'
 import { Scene } from './scene.ts'
 
 const USERS = defineMap<string>('users')

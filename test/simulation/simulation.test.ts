@@ -1,8 +1,10 @@
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/base/random.ts'
 import { defineMap } from '../../src/entry/index.ts'
-import { FAULTS, type FaultKind, type RareState, simulate, simulateApplication } from '../../src/entry/simulation.ts'
+import { FAULTS, type FaultKind, simulateApplication } from '../../src/entry/simulation.ts'
+import type { RareState } from '../../src/testing/simulation/world/coverage.ts'
 import { drawScenario } from '../../src/testing/simulation/world/scenario.ts'
+import { simulate } from '../workload/runner/simulate.ts'
 
 /** Describes the result, with the command that replays a failure. */
 const resultOf = (seed: number, failure: string | undefined): string =>

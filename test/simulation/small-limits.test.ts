@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { simulateWorkload, type WorkloadName } from '../../src/entry/simulation.ts'
+import { simulateWorkload, type WorkloadName } from '../workload/runner/simulate-workload.ts'
 
 const workloads: readonly WorkloadName[] = ['mixed', 'queue', 'topic']
 

@@ -5,8 +5,8 @@ import { defineMap, defineQueue } from '../../src/entry/index.ts'
 import { EventualMaps } from '../../src/native/engine/cluster/eventual/eventual-maps.ts'
 import { Transport } from '../../src/native/engine/cluster/node/contact/transport.ts'
 import { RESERVE_NAME } from '../../src/native/engine/host/reserve.ts'
-import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { findProblems } from '../../src/tool/server/diagnosis/problems.ts'
+import { Fleet } from '../workload/fleet.ts'
 import { Scene, type SceneOptions, SPREAD } from './scene.ts'
 
 const KB = 1024

@@ -1,8 +1,9 @@
 /** Seeds of the workload `workflows`, whose orders end in each possible way. */
 
 import { expect, test } from 'vitest'
-import { type FaultKind, simulateWorkload } from '../../src/entry/simulation.ts'
-import type { RunCall } from '../../src/testing/simulation/check/workflows.ts'
+import type { FaultKind } from '../../src/entry/simulation.ts'
+import type { RunCall } from '../workload/check/workflows.ts'
+import { simulateWorkload } from '../workload/runner/simulate-workload.ts'
 
 test.each<[string, number, readonly FaultKind[]]>([
   ['programs are killed and suspended', 12, ['kill', 'stall']],

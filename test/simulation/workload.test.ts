@@ -1,12 +1,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import {
-  type FaultKind,
-  type RareState,
-  simulateWorkload,
-  WORKLOADS,
-  type WorkloadName,
-} from '../../src/entry/simulation.ts'
+import type { FaultKind } from '../../src/entry/simulation.ts'
+import type { RareState } from '../../src/testing/simulation/world/coverage.ts'
 import { simulatePlatform } from '../workload/platform.ts'
+import { simulateWorkload, WORKLOADS, type WorkloadName } from '../workload/runner/simulate-workload.ts'
 
 /** Describes the result, with the command that replays a failure. */
 const resultOf = (workload: string, seed: number, failure: string | undefined): string =>

@@ -1,10 +1,11 @@
 /** One or two seeds of each workload of `npm run sim`. `test/simulation` has more. */
 
 import { describe, expect, test } from 'vitest'
-import { simulate, simulateWorkload, WORKLOADS, type WorkloadName } from '../../src/entry/simulation.ts'
-import { compare, describeDifference, drawProgram } from '../../src/testing/simulation/run/differing.ts'
-import { simulateFounding } from '../../src/testing/simulation/run/founding.ts'
 import { simulatePlatform } from '../workload/platform.ts'
+import { compare, describeDifference, drawProgram } from '../workload/runner/differing.ts'
+import { simulateFounding } from '../workload/runner/founding.ts'
+import { simulate } from '../workload/runner/simulate.ts'
+import { simulateWorkload, WORKLOADS, type WorkloadName } from '../workload/runner/simulate-workload.ts'
 
 /** Both seeds draw three nodes with power cuts and partitions. Seeds with five nodes cost several times as much. */
 const SEEDS = [1, 3]

@@ -13,13 +13,13 @@ import { pick, SeededRandom } from '../../src/base/random.ts'
 import type { Millis } from '../../src/base/time.ts'
 import { describeFailure, Violation } from '../../src/testing/simulation/check/ledger.ts'
 import { SimulatedCluster } from '../../src/testing/simulation/cluster/cluster.ts'
-import type { WorkloadResult } from '../../src/testing/simulation/run/simulate-workload.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { drawScenario, QUIET, type Scenario } from '../../src/testing/simulation/world/scenario.ts'
 import { withoutStacks } from '../../src/testing/simulation/world/stacks.ts'
 import { CallLedger, CallMaker } from './every-call.ts'
 import { GRAY_FAULTS, type GrayFault, sparesVictim } from './gray-faults.ts'
 import { judgeProgress } from './progress.ts'
+import type { WorkloadResult } from './runner/simulate-workload.ts'
 
 /** A time in which the programs take turns with a number of rounds. A round has one call of each kind. */
 interface Phase {

@@ -8,15 +8,11 @@ import type { NodeId } from '../../src/base/identity.ts'
 import type { Millis } from '../../src/base/time.ts'
 import { LEAST_BYTES_PER_SECOND } from '../../src/contract/model/moves.ts'
 import { Violation } from '../../src/testing/simulation/check/ledger.ts'
-import {
-  simulateVariant,
-  type WorkloadOptions,
-  type WorkloadResult,
-} from '../../src/testing/simulation/run/simulate-workload.ts'
-import { type Service, serviceWorkload } from '../../src/testing/simulation/workload/unattended/service.ts'
-import { withPlatform } from '../../src/testing/simulation/workload/unattended/unattended.ts'
-import type { Workload, WorkloadPorts } from '../../src/testing/simulation/workload/workload.ts'
 import type { Scenario } from '../../src/testing/simulation/world/scenario.ts'
+import { simulateVariant, type WorkloadOptions, type WorkloadResult } from './runner/simulate-workload.ts'
+import { type Service, serviceWorkload } from './unattended/service.ts'
+import { withPlatform } from './unattended/unattended.ts'
+import type { Workload, WorkloadPorts } from './workload.ts'
 
 const KILL_MS: Millis = 5000
 const BALLAST = defineMap<Uint8Array>('ballast')

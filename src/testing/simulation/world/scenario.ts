@@ -72,7 +72,7 @@ export const EXILE_FAULT = 'exile'
  *   one starts later.
  * - `'slow-disk'`: syncs take up to two seconds. `'hanging-disk'`: up to half a minute.
  * - `'failing-disk'`: a write or a sync fails, and the node stops.
- * - `'full-disk'`: a disk without a reserve has hardly any room left, and the node stops. See also the workload `space`.
+ * - `'full-disk'`: a disk without a reserve has hardly any room left, and the node stops.
  * - `'direct-disk'`: each write to the log blocks the node.
  * - `'torn-page'`: like `'crash'`, and the disk cannot read a partly written page for a while.
  * - `'old-copy'`: one of at least three nodes restarts with an older copy of its disk.
@@ -102,9 +102,9 @@ export const NEED_ALL_NODES: readonly FaultKind[] = [
   'twin',
 ]
 
-/** The size and speed of the workload of `simulate`. */
+/** The size and speed of Troupe's own workload `map`. */
 export interface WorkloadShape {
-  /** How many different keys the clients of `simulate` use. */
+  /** How many different keys the clients use. */
   readonly keys: number
   /** The mean pause of a client after an operation. */
   readonly pauseMs: Millis
@@ -126,7 +126,7 @@ export interface Scenario {
   readonly copies?: number
   /** The number of shards. */
   readonly shards: number
-  /** The number of clients in `simulate`. Other workloads have programs instead. */
+  /** The number of clients in Troupe's own workload `map`. Other workloads have programs instead. */
   readonly clients: number
   /** How many operations each client may have in flight. */
   readonly concurrency: number
@@ -152,7 +152,7 @@ export interface Scenario {
   readonly diskBytes?: number
   /** The most bytes of entries in one append message; at least one entry is sent. */
   readonly appendBytes: number
-  /** The size and speed of the workload of `simulate`. */
+  /** The size and speed of Troupe's own workload `map`. */
   readonly workload: WorkloadShape
   /** The limits of each shard. Small limits are reached, so that calls are refused. Undefined: as in production. */
   readonly limits?: MachineLimits

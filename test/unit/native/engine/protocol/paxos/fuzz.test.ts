@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { checkLinearizable } from '../../../../../../src/testing/simulation/check/linearizability.ts'
 import { testSeeds } from '../../../../../seeds.ts'
+import { checkLinearizable } from '../../../../../workload/check/linearizability.ts'
 import { Run } from './run.ts'
 
 /** Between them, these seeds find all planted bugs of `test/canary/register-canaries.mjs`. */

@@ -1,13 +1,7 @@
 /** Runs random changes of registers under random faults, and records their history. */
 
 import type { Outcome } from '../../../../../../src/native/engine/protocol/paxos/request.ts'
-import {
-  complete,
-  fail,
-  History,
-  type Operation,
-  type RegisterCall,
-} from '../../../../../../src/testing/simulation/check/history.ts'
+import { complete, fail, History, type Operation, type RegisterCall } from '../../../../../workload/check/history.ts'
 import { GET, remove, Scene, set } from './scene.ts'
 
 /** Clients call a few registers through all nodes, while nodes crash, lose connections and replace each other. */
