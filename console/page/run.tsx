@@ -23,7 +23,7 @@ import { duration } from '../time.ts'
 const SHOWN_CHILDREN = 5
 const ADVICE: Partial<Record<RunState, string>> = {
   queued: 'The run waits for a program that executes its workflow, or for a place within its limit.',
-  paused: 'The code does not fit the history. The run goes on when a program with fitting code takes it over.',
+  paused: 'The code has a bug, or does not fit the history. The run goes on when mended code takes it over.',
   stuck: 'The run needs a person. Correct the cause and resume the run, or kill it.',
 }
 

@@ -49,7 +49,7 @@ function Content({ run: { workflow, id }, event: { index, at }, detached }: Cont
   if (event?.at !== at) return <Empty>The run has begun a fresh history.</Empty>
   if (event.error !== undefined) return <ErrorText error={event.error} />
   if (event.valueBytes !== undefined)
-    return <Empty>The result has {bytes(event.valueBytes)}, and is stored outside the history.</Empty>
+    return <Empty>The value has {bytes(event.valueBytes)}, and is stored outside the history.</Empty>
   if (event.valueStart !== undefined) return <Empty>The value is too large for JSON. Read it in a program.</Empty>
   const linked = event.type === 'fork' ? workflow : detached
   if (linked !== undefined && typeof event.value === 'string')

@@ -36,19 +36,7 @@ export function callerName(running: AnyFunction): string {
   return /at (?:\w+\.)?(\w+) \(/.exec(plainStack(running, 1))?.[1] ?? ''
 }
 
-/**
- * Resolves with whether a function awaits a pending promise, directly or through pending promises. V8 follows only
- * promises with exactly one handler, so false may also mean "unknown".
- *
- * @param resolve as in `findCallers`. It may also be an unused function that `Promise.all` has passed to a member.
- */
-export function isAwaited(resolve: (value: never) => unknown): Promise<boolean> {
-  const read = (running: AnyFunction): string[] => plainStack(running, 32).split('\n')
-  const isOfFunction = (frame: string): boolean => / at async (?!Promise\.\w+ \(index)/.test(frame)
-  return new Promise((found) => findCallers(resolve, (frames) => found(frames.some(isOfFunction)), read))
-}
-
-function plainStack(running: AnyFunction, frames: number): string {
+export function plainStack(running: AnyFunction, frames: number): string {
   const settings = { stackTraceLimit: frames, prepareStackTrace: undefined }
   const former = Object.keys(settings).map((name) => [name, Reflect.get(Error, name)] as const)
   const holder: { stack?: string } = {}

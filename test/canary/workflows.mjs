@@ -94,9 +94,9 @@ export const WORKFLOWS = [
     options: RANDOM,
   },
   {
-    name: 'runs: give signals to a `Promise.all` that has lost a race',
-    file: 'api/workflow/replay/losers.js',
-    find: 'hasLost && lostAt < all.number',
+    name: 'runs: leave its signals with a `Promise.all` that has lost a race',
+    file: 'api/workflow/replay/replay.js',
+    find: 'call.scope.cancellation && this.calls.putBack(call)',
     replace: 'false',
     seeds: 300,
     options: RANDOM,

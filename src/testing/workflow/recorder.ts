@@ -19,6 +19,8 @@ export interface RecordedRun {
   /** How often the run has begun with a fresh history. */
   readonly renewals: number
   head: Head
+  /** The result or the error, once the run has ended. */
+  end?: Uint8Array
   /** How many records of the history the recorder has seen. */
   position: number
 }
@@ -96,7 +98,9 @@ export class Recorder {
     for (const record of records)
       this.#record(store, title, await new LargeValues(store).inlined({ run: id, nonce: head.nonce }, record, {}))
     if (hasEnded(head)) {
-      const { state, value } = endOf(head)
+      const { state, value: stored } = endOf(head)
+      const value = await LargeValues.resolve(stored, store.parts, {})
+      Object.assign(run, { end: value })
       const end = state === 'completed' ? this.#show(store.values.decode(value)) : this.#error(store, value)
       this.ends.set(`the end of ${store.nameOf(id)}`, `${state} with ${end}`)
       this.durations.set(store.nameOf(id), this.#parts.clock.now())

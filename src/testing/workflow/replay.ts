@@ -10,7 +10,7 @@ import { frozenRules } from '../../api/workflow/frozen/rules.ts'
 import { readRecords, rowOf, sizeOf, writeRow } from '../../api/workflow/history/codec.ts'
 import { decodeHead, encodeHead } from '../../api/workflow/history/head.ts'
 import { RunHistory } from '../../api/workflow/history/history.ts'
-import { callTitle } from '../../api/workflow/history/record.ts'
+import { callTitle, largeOf } from '../../api/workflow/history/record.ts'
 import { RunValues } from '../../api/workflow/history/values.ts'
 import { LargeValues } from '../../api/workflow/large/values.ts'
 import { Replay } from '../../api/workflow/replay/replay.ts'
@@ -57,7 +57,7 @@ export async function save(
   const lines: string[] = []
   let total = 0
   for await (const { workflow, id, head, records, large } of storedRuns(troupe, workflows, selection)) {
-    for (const record of records) total += sizeOf(record) + ((record.type === 'done' && record.large?.bytes) || 0)
+    for (const record of records) total += sizeOf(record) + (largeOf(record)?.bytes ?? 0)
     if (total > SAVED_LIMIT_BYTES) {
       const message = `saveRuns saves at most 300 MiB, and has ${total} bytes with run '${id}' of workflow '${workflow}': select fewer runs, or give replayRuns the Troupe itself`
       throw new TroupeError('TOO_LARGE', message)
@@ -88,10 +88,10 @@ export async function replayAll(
     const definition = workflows.find(({ name }) => name === run.workflow)
     if (definition === undefined || run.head.version === 0) continue
     const replay = await replayOne(ports, definition, run)
-    if (!replay.hasBegun) continue
+    if (!replay.hasBegun && replay.bug === undefined) continue
     replayed++
     untested.delete(definition)
-    const misfit = misfitOf(replay, run)
+    const misfit = await misfitOf(replay, run)
     if (misfit !== undefined) lines.push(`run '${run.id}' of workflow '${run.workflow}' (${run.head.state}): ${misfit}`)
   }
   for (const { name } of untested)
@@ -119,21 +119,28 @@ async function replayOne(ports: TestPorts, definition: WorkflowDefinition, run: 
 }
 
 /** Tells why the code would pause the run, fail it, or let it wait in vain. Further steps at the end do no harm. */
-function misfitOf(replay: Replay, { head }: NamedRun): string | undefined {
-  const { definition, divergence, failure, cancellation, values, open, calls } = replay
+async function misfitOf(replay: Replay, { head }: NamedRun): Promise<string | undefined> {
+  const { definition, bug, divergence, failure, cancellation, values, open, calls } = replay
   const { version = 1 } = definition.options
   if (head.version > version) return `the run has version ${head.version}, but the code has only version ${version}`
+  if (bug !== undefined) return pausedBy(bug)
   if (divergence !== undefined) return divergence.message
   const isSound = head.state === 'completed' || (head.state === 'waiting' && head.error.length === 0)
   if (!isSound || cancellation !== undefined) return undefined
   if (failure !== undefined)
     return `the run has not failed, but the code throws "${messageOf(values.decodeError(failure.error))}"`
+  const hidden = [...open.values()].some(({ kind }) => kind === 'step') && (await replay.probe())
+  if (hidden !== false) return hidden && pausedBy(hidden)
   if (open.size === 0 || [...open.values()].some(({ kind }) => kind !== 'signal')) return undefined
   const awaited = [...open.keys()].map(callTitle)
   const unread = calls.inbox.unread.map(({ name }) => `signal '${name}'`)
   const [former] = head.state === 'waiting' ? head.waitsFor : unread
   if (former === undefined || head.waitsFor.some((wait) => awaited.includes(wait))) return undefined
   return `the run has waited for ${former}, but the code waits for ${awaited.join(', ')}: use \`run.version\` for new waits`
+}
+
+function pausedBy(bug: Error): string {
+  return `the code would pause the run with "${String(bug)}"`
 }
 
 async function* storedRuns(

@@ -3,8 +3,6 @@
 import { checkDefinition } from '../../api/data/name.ts'
 import type { RunState } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
-import { hasEnded } from '../../api/workflow/history/head.ts'
-import { endOf } from '../../api/workflow/history/store.ts'
 import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { checkWorkflows } from './definitions.ts'
@@ -78,9 +76,9 @@ function outcomeOf(
 ): Pick<WorkflowSimulationResult, 'state' | 'result' | 'error'> {
   const run = recorder.runOf(name, RUN_ID)
   const none = { state: run?.head.state ?? 'queued', result: undefined, error: undefined }
-  if (run === undefined || !hasEnded(run.head)) return none
+  if (run?.end === undefined) return none
   const { values } = run.store
-  const { state, value } = endOf(run.head)
+  const [{ state }, value] = [run.head, run.end]
   if (state === 'completed') return { ...none, result: values.decode(value) }
   return { ...none, error: values.decodeError(value, options.errors) }
 }

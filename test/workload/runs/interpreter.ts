@@ -124,7 +124,7 @@ export class Interpreter {
       case 'send':
         return this.#send(run, part, { workflow: 'plain', id: 'run-0' })
       case 'all':
-        return Promise.all(part.body.map((branch) => this.#body(run, [branch], updates)))
+        return Promise.all(part.body.map((branch) => run.scope((own) => this.#body(own, [branch], updates))))
       case 'child':
         return this.#child(run, part, updates)
       case 'detach': {
@@ -157,12 +157,10 @@ export class Interpreter {
   }
 
   /** Waits for two signals, with a reminder between its rounds. */
-  async #pair(run: Run, part: PartOf<'pair'>, ms: Millis): Promise<string> {
+  async #pair(run: Run, part: Part, ms: Millis): Promise<string> {
     for (let round = 1; ; round++) {
       const both = (own: Run): Promise<unknown> => Promise.all([own.signal('x'), own.signal('y')])
-      const racing = part.isExact
-        ? run.race({ both, late: run.sleep(ms) }).then(({ value }) => value)
-        : Promise.race([both(run), run.sleep(ms)])
+      const racing = run.race({ both, late: run.sleep(ms) }).then(({ value }) => value)
       const outcome = await this.#wait(run, part, racing, `${part.name} #${round}`)
       if (outcome !== 'over' || round === 2) return outcome
       await run.step('remind', () => this.#pause(3000))

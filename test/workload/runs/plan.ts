@@ -21,9 +21,7 @@ export const STEP_ENDS = {
 
 type Shape =
   | { readonly kind: 'step'; readonly sort: keyof typeof STEP_ENDS }
-  | { readonly kind: 'sleep' | 'signal' | 'race' | 'until' | 'send' }
-  /** An exact pair uses `run.race`. */
-  | { readonly kind: 'pair'; readonly isExact: boolean }
+  | { readonly kind: 'sleep' | 'signal' | 'race' | 'until' | 'pair' | 'send' }
   | { readonly kind: 'all' | 'scope' | 'shield'; readonly body: readonly Part[] }
   | { readonly kind: 'detach'; readonly plan: Plan; readonly sort: 'valid' | 'invalid' | 'taken' }
   | {
@@ -116,8 +114,6 @@ export class Plans {
     switch (kind) {
       case 'step':
         return { kind, sort: hangs ? 'hangs' : pick(random, ['works', pick(random, SORTS)]) }
-      case 'pair':
-        return { kind, isExact: this.#count % 3 === 0 }
       case 'all':
         return { kind, body: this.#body(inner, 3, 2) }
       case 'scope':

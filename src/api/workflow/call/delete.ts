@@ -8,7 +8,7 @@ import { STARTED_KEEP_MS, UNSTARTED_KEEP_MS } from '../definition/limits.ts'
 import { notFound } from '../history/commands.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import { type Mail, mailOf, NO_COMMAND } from '../history/mail.ts'
-import { type HistoryRecord, recordsOf } from '../history/record.ts'
+import { type HistoryRecord, largeOf, recordsOf } from '../history/record.ts'
 import type { RunStore } from '../history/store.ts'
 import { LargeValues } from '../large/values.ts'
 
@@ -32,7 +32,7 @@ export async function deleteRun(store: RunStore, id: string, options: CallOption
     })
     for (const timer of timers) await store.parts.driver.messages.remove(mailOf(store.workflow).name, timer, options)
     await store.deletePages(head, options)
-    for (const { large } of recordsOf(records, 'done'))
+    for (const large of records.map(largeOf))
       if (large !== undefined) await new LargeValues(store).remove({ run: id, nonce: head.nonce }, large, options)
     return true
   })

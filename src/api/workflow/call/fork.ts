@@ -18,6 +18,7 @@ import {
   type HistoryRecord,
   isInert,
   isOutcome,
+  largeOf,
   parseCall,
   type RecordType,
   recordOf,
@@ -52,7 +53,7 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
   ] as const
   const own = copied.map((record) => (record.type === 'start' ? { ...record, firstNonce: fresh.nonce } : record))
   const all = [...own, ...marks.map((mark) => recordOf(mark, fresh.startedAt))]
-  const large = recordsOf(copied, 'done').flatMap((record) => record.large ?? [])
+  const large = copied.flatMap((record) => largeOf(record) ?? [])
   const from = { run: wanted.origin, nonce: origin.nonce }
   await new LargeValues(store).copy(large, from, { run: id, nonce: fresh.nonce }, options)
   const pages = await store.writePages(id, fresh.nonce, all, options)

@@ -28,8 +28,10 @@ import type { End } from '../history/changes.ts'
 import { checkedLabels } from '../history/labels.ts'
 import type { Order, SentSignal, Start } from '../history/mail.ts'
 import { derived, fingerprintOf, tried } from '../history/values.ts'
+import { LargeValues } from '../large/values.ts'
+import { validInput } from '../replay/input.ts'
 import type { RequestKind } from '../replay/requests.ts'
-import { validInput, validSignal } from '../run/checked.ts'
+import { validSignal } from '../run/checked.ts'
 import type { Commander } from './commander.ts'
 import { deleteRun } from './delete.ts'
 import { fork } from './fork.ts'
@@ -221,7 +223,9 @@ class WorkflowRunHandle implements RunHandle {
 
   async result(given: CallOptions<Duration> = NO_OPTIONS): Promise<unknown> {
     const options = checkedCall('run.result', given, CALL_OPTIONS)
-    return this.#workflow.resultOf(await this.#reach(options, () => this.#commander.awaitEnd(this.id, options)))
+    const { state, value } = await this.#reach(options, () => this.#commander.awaitEnd(this.id, options))
+    const whole = await LargeValues.resolve(value, this.#commander.store.parts, callOf(options))
+    return this.#workflow.resultOf({ state, value: whole })
   }
 
   update(update: Named, ...[input, options]: Asking): Promise<never> {

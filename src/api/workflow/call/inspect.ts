@@ -7,7 +7,7 @@ import { decodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunEvent, RunStatus } from '../definition/handle.ts'
 import { notFound } from '../history/commands.ts'
 import type { Head } from '../history/head.ts'
-import { type HistoryRecord, parseCall, recordsOf } from '../history/record.ts'
+import { type HistoryRecord, parseCall, recordsOf, referenceIn } from '../history/record.ts'
 import type { RunStore } from '../history/store.ts'
 import type { RunValues } from '../history/values.ts'
 
@@ -48,12 +48,14 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
   const stopped = new Set(recordsOf(records, 'cancelChild').map(({ call }) => call))
   const content = (bytes: Uint8Array, isError = false): Partial<RunEvent> => {
     if (bytes.length === 0) return {}
+    const reference = referenceIn(bytes)
+    if (reference !== undefined) return { valueBytes: reference.bytes }
     return isError ? { error: failureRecord(values.decodeError(bytes)) } : { value: values.decode(bytes) }
   }
   const detailsOf = (record: HistoryRecord): object | false => {
     switch (record.type) {
       case 'done':
-        return { ...callOf(record), ...content(record.value), valueBytes: record.large?.bytes }
+        return { ...callOf(record), valueBytes: record.large?.bytes, ...content(record.value) }
       case 'retry':
         return { ...callOf(record), ...content(record.error, true) }
       case 'failed': {

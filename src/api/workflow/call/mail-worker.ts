@@ -19,6 +19,7 @@ import { alarmDelay, type Command, DELAYED_MS, emit, leaving, type Mail, mailOf 
 import { callTitle, parseCall } from '../history/record.ts'
 import { endOf, READING_MS, RunStore } from '../history/store.ts'
 import { derived } from '../history/values.ts'
+import { LargeValues } from '../large/values.ts'
 import { Gate, stalledGates } from '../owner/gate.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
@@ -87,6 +88,7 @@ export class MailWorker {
       return this.#postpone(key, mail.alarm, context)
     if (mail.type === 'wake' && mail.fork !== undefined) return this.#sweep(key, mail.fork)
     if (mail.type === 'start' && mail.isReport === true) return this.#notApplied(key, mail, context)
+    if (mail.type === 'outcome') await new LargeValues(this.#commander.store).adopt(mail.value, mail.parent)
     if (mail.type === 'signal' || mail.type === 'outcome')
       return this.#deliver(key, { ...mail, sentAt: Math.floor(sentAt) }, context)
     const age = this.#parts.engineClock.wallTime() - sentAt

@@ -11,7 +11,7 @@ import type { AnySignals, RunLabels } from './workflow.ts'
  * The state of a run.
  * - `'queued'`: it has not begun, because it waits for a program or for a place within its limit.
  * - `'running'`: it executes steps. `'waiting'`: it waits for a time, a signal, a child or a place for a step.
- * - `'paused'`: the code does not fit its history. It goes on when a program with fitting code takes it over.
+ * - `'paused'`: the code has a bug, or does not fit its history. It goes on when mended code takes it over.
  * - `'stuck'`: it needs a person, for example because an `undo` has failed for good.
  * - `'completed'`, `'failed'`, `'cancelled'`, `'killed'`: it has ended.
  */

@@ -6,11 +6,10 @@
  * then passes the same resolving function to the `then` of all members that can settle it.
  */
 
+import { isResolving } from '../replay/awaitable.ts'
 import type { Call } from '../replay/call.ts'
 
 export type FrozenCall = Call & { readonly promise: Awaitable }
-
-type Handler<Value> = ((value: never) => Value | PromiseLike<Value>) | null | undefined
 
 /** For each resolving function, the functions that release the promises which can call it. */
 export type Releases = WeakMap<object, (() => void)[]>
@@ -111,9 +110,4 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
     this.#isAwaited = !this.#isAwaited
     this.#changed?.(this.#isAwaited)
   }
-}
-
-/** The language makes resolving functions, which have neither a name nor a source. */
-function isResolving<Given extends Handler<unknown>>(handler: Given): handler is NonNullable<Given> {
-  return typeof handler === 'function' && handler.name === '' && String(handler).endsWith('{ [native code] }')
 }

@@ -1,5 +1,5 @@
 /**
- * The rules of versions 0.3.0 and 0.4.0, which serve only the runs that these versions have begun. Do not change this
+ * The rules of versions 0.3.0 to 0.5.0, which serve only the runs that these versions have begun. Do not change this
  * folder: a stored run must replay as it was executed, with the faults of its version.
  */
 
@@ -9,8 +9,10 @@ import type { FrozenRules, RulePorts, Rules, Signal } from '../replay/rules.ts'
 import { Awaitable, type FrozenCall, type Releases } from './awaitable.ts'
 import { HeldSignals } from './held.ts'
 import { Races } from './races.ts'
+import { Rules050 } from './replacing.ts'
 
 export function frozenRules(version: number, ports: RulePorts): Rules {
+  if (version === 5) return new Rules050(ports)
   return version === 3 ? new Rules030(ports) : new Rules040(ports)
 }
 
@@ -68,8 +70,6 @@ class Rules030 implements Rules, FrozenRules {
     this.made = []
   }
 
-  answered(_call: Call): void {}
-
   endsBefore(_due: Call, _record: HistoryRecord, _position: number): boolean {
     return false
   }
@@ -91,7 +91,7 @@ class Rules040 extends Rules030 {
     return this.ports.history.records[0]?.isFormer === false
   }
 
-  override answered(call: Call): void {
+  answered(call: Call): void {
     this.#races?.answered(call as FrozenCall, call.taken)
   }
 

@@ -1,7 +1,7 @@
 /** The changes that begin and end a run, and that take and release its places and children. None needs the run's code. */
 
 import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunState } from '../definition/handle.ts'
@@ -124,8 +124,8 @@ export function tidy(draft: Draft, isKill: boolean, values: RunValues): boolean 
 /** Leaves a run in a state that people see. Its steps do not execute any more, so they hold no places. */
 export function halt(draft: Draft, state: 'paused' | 'stuck', cause: unknown, values: RunValues): void {
   const { head } = draft
-  const { name, message, code, status } = failureRecord(cause)
-  const error = encodeFailure({ name, message, code, status })
+  const { name, message, code, status, stack } = failureRecord(cause)
+  const error = encodeFailure({ name, message, code, status, stack: isTroupeError(cause) ? undefined : stack })
   if (head === undefined || hasEnded(head) || !releaseSteps(draft, values)) return
   if (head.state !== state || !equalBytes(head.error, error)) draft.change({ state, error, waitsFor: [] })
 }

@@ -30,7 +30,7 @@ const LARGE = 'large-'
  * Version 0.5.0 cannot load a type that it does not know, so these look like an older one, with their type before the
  * subject. It ignores such a `took`, and pauses the run at such a `done`.
  */
-const CARRIERS: Partial<Record<RecordType, RecordType>> = { offer: 'took', race: 'took', debt: 'done' }
+const CARRIERS: Partial<Record<RecordType, RecordType>> = { offer: 'took', race: 'took', mark: 'took', debt: 'done' }
 
 type Slots<Field> = { readonly [Slot in 'subject' | 'number' | 'time' | 'bytes']?: Field }
 
@@ -44,6 +44,7 @@ const SLOTS: { readonly [Type in RecordType]: Slots<keyof NewRecord<Type>> } = {
   wait: { subject: 'call', time: 'deadline' },
   signal: { subject: 'name', number: 'id', bytes: 'value' },
   took: { subject: 'call', number: 'id' },
+  mark: { subject: 'call' },
   taken: { subject: 'name', number: 'id', bytes: 'value' },
   seen: { subject: 'name', number: 'id', time: 'cameAt' },
   update: { subject: 'name', number: 'id', bytes: 'value' },

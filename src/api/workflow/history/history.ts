@@ -4,7 +4,15 @@ import type { WallMillis } from '../../../base/time.ts'
 import { HISTORY_LIMIT_BYTES, KEPT_ATTEMPTS, STEPS_LIMIT } from '../definition/limits.ts'
 import { sizeOf, unnamedRulesOf } from './codec.ts'
 import { NONE } from './head.ts'
-import { type HistoryRecord, identityOf, isOutcome, type Note, type RecordKey, type RecordType } from './record.ts'
+import {
+  type HistoryRecord,
+  identityOf,
+  isOutcome,
+  largeOf,
+  type Note,
+  type RecordKey,
+  type RecordType,
+} from './record.ts'
 
 /** The name of the ticket with which a run begins. That of a step has the key of its call. */
 export const RUN_TICKET = 'run'
@@ -80,7 +88,7 @@ export class RunHistory {
     this.records.push(record)
     this.#byIdentity.set(identityOf(record), record)
     this.bytes += sizeOf(record)
-    if (type === 'done') this.largest = Math.max(this.largest, record.large?.bytes ?? 0)
+    this.largest = Math.max(this.largest, largeOf(record)?.bytes ?? 0)
     this.hasSignals ||= type === 'signal'
     if (isCounted(record)) this.steps++
     if (type === 'recovered') this.#recoveredAt = [...this.#recoveredAt, record.at]

@@ -28,6 +28,19 @@ export interface LargeValue {
   readonly bytes: number
 }
 
+/** Takes the place of a large input or result of a run, also in messages and in the history of its parent. */
+export interface Reference extends LargeValue {
+  readonly workflow: string
+  readonly run: string
+  readonly nonce: number
+}
+
+/** Marks a run whose input does not pass through the schema again. */
+export const KEPT_INPUT = { type: 'mark', call: 'input' } as const
+const INERT: ReadonlySet<RecordType> = new Set(['wait', 'answer', 'took', 'rules', 'race', 'offer', 'mark'])
+/** No codec has this format, so earlier versions refuse a reference. */
+const REFERENCE = 'r'
+
 /** The fields of each type of record. Values and errors are encoded. */
 interface Fields {
   /** `firstNonce` is the nonce of the message or fork that has started the run, and may come again. Otherwise it is 0. */
@@ -41,6 +54,8 @@ interface Fields {
   signal: OfRequest & Mailed & { value: Uint8Array }
   /** A wait has taken the signal with this id. */
   took: OfCall & { id: number }
+  /** Names a wait that has paused the run as a rival, or is `KEPT_INPUT`. */
+  mark: OfCall
   /** A signal that the loser of a race has taken in an earlier history. People see it, and the code does not. */
   taken: Fields['signal']
   /** Stands for a signal or an update of an earlier history. */
@@ -118,15 +133,27 @@ export function recordsOf<Type extends RecordType>(
   return records.filter(({ type }) => types.includes(type as Type)) as never
 }
 
+export function encodeReference(reference: Reference): Uint8Array {
+  return new TextEncoder().encode(REFERENCE + JSON.stringify(reference))
+}
+
+export function referenceIn(value: Uint8Array): Reference | undefined {
+  return value[0] === REFERENCE.charCodeAt(0) ? JSON.parse(new TextDecoder().decode(value.subarray(1))) : undefined
+}
+
+/** Names the value of a record if that lies outside the history. */
+export function largeOf(record: HistoryRecord): LargeValue | undefined {
+  if (record.type === 'done') return record.large ?? referenceIn(record.value)
+  return record.type === 'start' || record.type === 'end' ? referenceIn(record.value) : undefined
+}
+
 export function isOutcome<Given extends RecordKey>(record: Given): record is Given & { type: OutcomeType } {
   return record.type === 'done' || record.type === 'retry' || record.type === 'failed'
 }
 
 /** Whether the record only notes something that the code has done, and never continues it. */
 export function isInert({ type }: NewRecord): boolean {
-  return (
-    type === 'wait' || type === 'answer' || type === 'took' || type === 'rules' || type === 'race' || type === 'offer'
-  )
+  return INERT.has(type)
 }
 
 /** A history has each identity once, so a write that is repeated changes nothing. An attempt has only one outcome. */

@@ -43,11 +43,11 @@ export class RunValues {
   }
 
   /** Throwing for lost content would change the replay of a stored run, so `refusals` gets that error. */
-  encodeInCode(value: unknown, what: string): Uint8Array {
+  encodeInCode(value: unknown, what: string, limit?: number): Uint8Array {
     try {
-      return this.encode(value, what)
+      return this.encode(value, what, limit)
     } catch (error) {
-      const bytes = this.lenient.encode(value, what)
+      const bytes = this.lenient.encode(value, what, limit)
       if (isTroupeError(error)) this.refusals.set(bytes, error)
       return bytes
     }

@@ -1,12 +1,12 @@
 /** Decides which results of a run stay in its history, and stores and loads the others. An outage delays both. */
 
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
-import { isTroupeError, messageOf } from '../../../base/error.ts'
+import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { isTransient, LONG_PAUSES, retry } from '../../../call/retry.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
-import { callTitle, type LargeValue, type NewRecord } from '../history/record.ts'
+import { callTitle, encodeReference, type LargeValue, type NewRecord } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import type { RunStore } from '../history/store.ts'
 import { canKeepLarge, type Holder, LargeValues } from './values.ts'
@@ -53,6 +53,20 @@ export class LargeResults {
     if (length > RUN_VALUE_LIMIT_BYTES || this.#bytes >= SMALL_HISTORY_BYTES) return this.#store(record)
     this.#bytes += length
     return record
+  }
+
+  /** Returns the result or the next input of the run, or a reference to it. `nonce` names the history that will have it. */
+  async placeLast(bytes: Uint8Array, nonce: number): Promise<Uint8Array> {
+    const { store, holder } = this.#ports
+    if (bytes.length <= RUN_VALUE_LIMIT_BYTES) return bytes
+    const what = `the result or the next input of ${store.nameOf(holder.run)}`
+    const refusal = `${what} may have ${this.limit} bytes with this driver, got ${bytes.length}: make it smaller`
+    if (bytes.length > this.limit) throw new TroupeError('TOO_LARGE', refusal)
+    const values = new LargeValues(store)
+    const value = values.nameFor(bytes)
+    const sweep = { ...holder, nonce, value, claim: undefined, writer: holder.nonce }
+    await values.put(sweep, bytes, NO_OPTIONS, (send) => this.#repeat(what, send))
+    return encodeReference({ ...value, workflow: store.workflow, run: holder.run, nonce })
   }
 
   async load(value: LargeValue): Promise<Uint8Array> {

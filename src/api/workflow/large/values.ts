@@ -1,5 +1,5 @@
 /**
- * Keeps the results of steps outside their histories. A value is a message in a queue that nobody consumes, so it travels
+ * Keeps large inputs and results outside their histories. A value is a message in a queue that nobody consumes, so it travels
  * and rests like a large payload. It is found by its deduplication id, because a migration changes the ids of messages.
  */
 
@@ -8,12 +8,13 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, OutgoingMessage } from '../../../contract/contract.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
 import { outgoingMessage } from '../../message/outgoing.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
-import type { Head } from '../history/head.ts'
+import type { Head, Parent } from '../history/head.ts'
 import { PLACEMENT } from '../history/mail.ts'
-import type { HistoryRecord, LargeValue } from '../history/record.ts'
-import { FORKING_MS, READING_MS, type RunStore } from '../history/store.ts'
+import { type HistoryRecord, type LargeValue, largeOf, referenceIn } from '../history/record.ts'
+import { FORKING_MS, READING_MS, RunStore } from '../history/store.ts'
 import { tried } from '../history/values.ts'
 import { Uploads } from './uploads.ts'
 
@@ -41,6 +42,8 @@ export interface Sweep extends Holder {
   readonly storedAt: WallMillis
   /** Undefined once the history is known to refer to the value. */
   readonly claim: Claim | undefined
+  /** The nonce of the history that stores a value without a claim. The value stays with it too, until its own begins. */
+  readonly writer?: number
 }
 
 /** The sweeps of all workflows. Older programs would drop them from a workflow's own messages. */
@@ -61,6 +64,12 @@ export class LargeValues {
     this.#queue = defineQueue(`troupe/workflow/large/${store.workflow}`, ENDLESS)
   }
 
+  /** Returns the result of a run, which may be a reference. */
+  static async resolve(result: Uint8Array, parts: RunStore['parts'], options: CallOptions): Promise<Uint8Array> {
+    const value = referenceIn(result)
+    return value ? new LargeValues(new RunStore(value.workflow, parts)).get(value, value, options) : result
+  }
+
   /** Names a value that is not stored yet. */
   nameFor({ length }: Uint8Array): LargeValue {
     return { id: randomId(this.#store.parts.random), bytes: length }
@@ -79,7 +88,7 @@ export class LargeValues {
   ): Promise<void> {
     const { driver, clock, codec, engineClock } = this.#store.parts
     const sweep = { ...given, workflow: this.#store.workflow, storedAt: engineClock.wallTime() }
-    const delay = sweep.claim === undefined ? FORKING_MS : READING_MS
+    const delay = (sweep.claim ?? sweep.writer) === undefined ? FORKING_MS : READING_MS
     const due = clock.now() + delay
     const sweeps = sweepQueue()
     // The queue has no schema, so the message is no promise.
@@ -114,8 +123,21 @@ export class LargeValues {
 
   /** Returns a record with its large value in it. */
   async inlined(holder: Holder, record: HistoryRecord, options: CallOptions): Promise<HistoryRecord> {
-    if (record.type !== 'done' || record.large === undefined) return record
-    return { ...record, value: await this.get(holder, record.large, options), large: undefined }
+    const large = largeOf(record)
+    if (large === undefined) return record
+    return Object.assign({}, record, { value: await this.get(holder, large, options), large: undefined })
+  }
+
+  /** Gives a parent its own copy of a child's large result. If that is lost, the parent becomes stuck when it reads it. */
+  async adopt(result: Uint8Array, { id: run, nonce }: Parent): Promise<void> {
+    const value = referenceIn(result)
+    if (value === undefined) return
+    try {
+      const bytes = await LargeValues.resolve(result, this.#store.parts, NO_OPTIONS)
+      await this.put({ run, nonce, value, claim: undefined, writer: nonce }, bytes, NO_OPTIONS)
+    } catch (error) {
+      if (!isTroupeError(error, 'NOT_FOUND', 'DATA_DAMAGED')) throw error
+    }
   }
 
   /** Gives a fork its own copies, one at a time, so that it outlives its origin. */
@@ -141,9 +163,12 @@ export class LargeValues {
   }
 
   /** Resolves with the head of a run as long as the run has this history. */
-  async headOf({ run, nonce }: Holder, options: CallOptions): Promise<Head | undefined> {
+  async headOf(
+    { run, nonce, writer }: Holder & Pick<Sweep, 'writer'>,
+    options: CallOptions,
+  ): Promise<Head | undefined> {
     const { head } = await this.#store.readHead(run, options)
-    return head?.nonce === nonce ? head : undefined
+    return head?.nonce === nonce || head?.nonce === writer ? head : undefined
   }
 
   async #read(name: string, options: CallOptions): Promise<Uint8Array | undefined> {
@@ -157,7 +182,7 @@ export class LargeValues {
     const name = this.#store.nameOf(holder.run)
     if ((await this.headOf(holder, options)) === undefined)
       throw new TroupeError('NOT_FOUND', `${name} has expired or continued as new while it was read: try again`)
-    const message = `${name} lacks a step's result of ${bytes} bytes: restore a backup, or kill the run`
+    const message = `${name} lacks an input or result of ${bytes} bytes: restore a backup, or kill the run`
     throw new TroupeError('DATA_DAMAGED', message, cause === undefined ? {} : { cause })
   }
 }

@@ -12,6 +12,7 @@ import {
   unknownName,
 } from '../../../base/argument.ts'
 import { checkedDuration, checkedDurationOrInfinity, type Duration } from '../../../base/duration.ts'
+import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
@@ -234,7 +235,7 @@ export class RunAccess implements WorkflowRun {
 
   get continueAsNew(): WorkflowRun['continueAsNew'] {
     return (input) => {
-      const next = new NextInput(this.#calls.values.encodeInCode(input, 'the next input'))
+      const next = new NextInput(this.#calls.values.encodeInCode(input, 'the next input', PAYLOAD_LIMIT_BYTES))
       this.#calls.isContinued = true
       return next
     }

@@ -22,21 +22,10 @@ export interface Member {
 /** A call of `Promise.race`, `any`, `all` or `allSettled`, as far as its members come from the run. */
 export interface Combinator {
   name: string
-  /** Counts the combinators of the run. */
-  readonly number: number
   /** A race that has settled forgets them. Otherwise its losers would keep the winner's value in memory. */
   members: Member[]
-  /** The places of the members that have not resolved. */
-  readonly pending: Set<number>
-  /** The combinator that the same activation has made before this one. */
-  last: Combinator | undefined
   /** Whether it needs none of its members any more. */
   isSettled?: true
-  /** Whether it is a `Promise.all` that another one may replace, and whether a function has ever awaited it. */
-  hasLost?: boolean
-  wasAwaited?: boolean
-  /** The number of the race that it has lost. Only later combinators replace it. */
-  lostAt?: number
 }
 
 export interface Watcher {
@@ -50,8 +39,6 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
   /** How often the code has awaited the promise, or passed a function to it. */
   listeners = 0
   readonly combinators: Combinator[] = []
-  /** Whether a promise that `then` has derived from this one has lost a race. */
-  isOutrun = false
   #isUsed = false
   #source: { readonly call: Call; readonly watcher: Watcher } | undefined
   /** `'announced'`: the latest listener has only read `constructor`, and may be a combinator. */
@@ -87,7 +74,7 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
     if (source !== undefined && this.#state === 'announced' && isResolving(onValue) && isResolving(onError)) {
       this.listeners--
       const name = (): string => callerName(Reflect.get(Awaitable.prototype, 'then'))
-      return this.#derive(...source.watcher.joined(this, onValue, onError, name)) as never
+      return this.#derive(...source.watcher.joined(this, onValue as Settle, onError, name)) as never
     }
     this.#listen()
     const derived = this.#derive(onValue as Settle, onError as Settle)
@@ -125,6 +112,6 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
 }
 
 /** The language makes resolving functions, which have neither a name nor a source. */
-function isResolving(handler: unknown): handler is Settle {
+export function isResolving<Given>(handler: Given): handler is NonNullable<Given> {
   return typeof handler === 'function' && handler.name === '' && String(handler).endsWith('{ [native code] }')
 }

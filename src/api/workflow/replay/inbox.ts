@@ -45,17 +45,22 @@ export class Inbox {
   }
 
   /** Takes the oldest signal with this name. */
-  take(name: string): void {
-    this.#change(name, ({ unread }) => unread.shift())
+  take(name: string): Unread | undefined {
+    return this.#change(name, ({ unread }) => unread.shift())
   }
 
-  #change(name: string, change: (box: Box) => unknown): void {
+  waiting(name: string): readonly Call[] {
+    return this.#boxes.get(name)?.waiting ?? []
+  }
+
+  #change<Result>(name: string, change: (box: Box) => Result): Result {
     const box = this.#boxes.get(name) ?? { unread: [], waiting: [] }
     this.#boxes.set(name, box)
-    change(box)
+    const result = change(box)
     if (box.unread.length > 0) this.counts.set(name, box.unread.length)
     else this.counts.delete(name)
     if (box.unread.length > 0 && box.waiting.length > 0) this.#matches.add(box)
     else this.#matches.delete(box)
+    return result
   }
 }

@@ -19,6 +19,8 @@ export interface RacePorts {
   refusal(method: string, scope: Scope): Promise<never> | undefined
   /** Cancels a loser, and puts its signals back. Returns a promise if it has steps or children to undo. */
   drop(loser: Scope, member?: Call): Promise<unknown> | undefined
+  /** Called when a function has thrown. A bug pauses the run before the race undoes a loser. */
+  threw(error: unknown, scope: Scope): void
   /** Marks a race in the history. The winner is the first of these names. */
   decided(members: readonly string[]): void
 }
@@ -67,6 +69,7 @@ function begun(part: Part, parent: Scope, ports: RacePorts, runOf: (scope: Scope
   ports.beginning = scope
   const outcome = (async () => part(runOf(scope) as never))()
   ports.beginning = outer
+  outcome.catch((error: unknown) => ports.threw(error, scope))
   return { scope, outcome }
 }
 

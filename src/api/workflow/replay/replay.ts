@@ -7,6 +7,7 @@ import { invalidArgument } from '../../../base/argument.ts'
 import { assert, required } from '../../../base/assert.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
+import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { dateInSeconds, isInSeconds } from '../../data/date.ts'
@@ -16,7 +17,7 @@ import type { ErrorClass, WorkflowDefinition } from '../definition/workflow.ts'
 import { type Child, cancelledError, type End } from '../history/changes.ts'
 import { sizeOf } from '../history/codec.ts'
 import type { Head } from '../history/head.ts'
-import { isCounted, RUN_TICKET, type RunHistory } from '../history/history.ts'
+import { isCounted, RUN_TICKET } from '../history/history.ts'
 import {
   type CallKind,
   callKey,
@@ -24,7 +25,9 @@ import {
   type HistoryRecord,
   isInert,
   isOutcome,
+  KEPT_INPUT,
   type LargeValue,
+  largeOf,
   type NewRecord,
   type OutcomeType,
   RULES_0_6,
@@ -34,25 +37,30 @@ import {
 } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
 import { type Calls, NextInput, RunAccess } from './access.ts'
+import { identityOf, isBug, NO_RESULT, showsFailure } from './bugs.ts'
 import { Call, type CallDetails, type Work } from './call.ts'
-import { Losers } from './losers.ts'
+import { type InputPorts, storedInput } from './input.ts'
 import { OpenCalls } from './open-calls.ts'
 import { Requests, synchronous } from './requests.ts'
+import { Rivals } from './rivals.ts'
 import type { RulePorts, Rules } from './rules.ts'
 import { type Cancellation, Scope } from './scope.ts'
 import { Undoing } from './undoing.ts'
 
 /** Code that catches so many refusals after a cancellation would loop for ever. It is abandoned. */
 const MOST_REFUSALS = OPEN_CALLS_LIMIT
+/** How many steps in a row `probe` skips. */
+const PROBED_STEPS = 10
 const FIRST_TYPES: ReadonlySet<string> = new Set(['fork', 'ask', 'permit', 'spawn'])
 
 /**
  * The states of the code, each with those that may follow it. `queued` waits for its place. `returned` has a result or a
- * next input, and still takes a cancellation. `undoing` has failed or is cancelled.
+ * next input, and still takes a cancellation. `paused` has a bug. `undoing` has failed or is cancelled.
  */
 const NEXT = {
-  queued: ['running', 'undoing'],
-  running: ['returned', 'undoing'],
+  queued: ['running', 'paused', 'undoing'],
+  running: ['returned', 'paused', 'undoing'],
+  paused: ['undoing'],
   returned: ['undoing'],
   undoing: ['undone'],
   undone: [],
@@ -60,17 +68,14 @@ const NEXT = {
 
 /** `failure` is the error with which the run will end. From then on, steps get no further attempts. */
 type State =
-  | { readonly name: 'queued' | 'running'; readonly ending?: undefined; readonly failure?: undefined }
+  | { readonly name: 'queued' | 'running' | 'paused'; readonly ending?: undefined; readonly failure?: undefined }
   | { readonly name: 'returned'; readonly ending: End | NextInput; readonly failure?: undefined }
   | { readonly name: 'undoing'; readonly ending?: undefined; readonly failure: Cancellation }
   | { readonly name: 'undone'; readonly ending: End; readonly failure: Cancellation }
 
-export interface ReplayPorts {
-  readonly definition: WorkflowDefinition
-  readonly values: RunValues
+export interface ReplayPorts extends InputPorts {
   readonly id: string
-  readonly head: Pick<Head, 'version' | 'seed' | 'nonce'>
-  readonly history: RunHistory
+  readonly head: Pick<Head, 'version' | 'seed' | 'nonce'> & InputPorts['head']
   /** Resolves when all promises that can settle by themselves have done so. */
   readonly settled: () => Promise<void>
   /** Calls the code in an async context of its own. */
@@ -78,7 +83,6 @@ export interface ReplayPorts {
   /** Called when the code does something without a record that has caused it. */
   readonly strayed?: () => void
   readonly load: (value: LargeValue) => Promise<Uint8Array>
-  readonly warn?: RulePorts['warn']
   readonly frozenRules: (version: number, ports: RulePorts) => Rules
 }
 
@@ -109,6 +113,10 @@ export class Replay implements Calls {
   trouble: HistoryRecord<'retry' | 'failed'> | undefined
   /** Why the code does not fit the history. */
   divergence: TroupeError | undefined
+  /** The mistake of the code that pauses the run. Only a cancellation ends that pause in this replay. */
+  bug: Error | undefined
+  /** The latest step that had ended when the code threw that error, and the position of its record. */
+  lastStep: { readonly key: string; readonly position: number } | undefined
   readonly #ports: ReplayPorts
   readonly #root = new Scope()
   /** The uncancellable scopes under way. They may make calls after a failure of the code. */
@@ -123,6 +131,9 @@ export class Replay implements Calls {
   #isLookingAhead = false
   #isCancelled = false
   #races = 0
+  #input = NO_BYTES
+  /** The errors from the history. No change of the code would mend them. */
+  readonly #storedErrors = new WeakSet<object>()
   /** The update that has come with the start, until the code gets it. */
   #offer: HistoryRecord<'offer'> | undefined
 
@@ -136,9 +147,11 @@ export class Replay implements Calls {
     this.version = ports.head.version
     this.calls = new OpenCalls(ports.history)
     this.open = this.calls.open
-    const { history, warn = () => {} } = ports
-    const rulePorts = { calls: this.calls, history, warn, owe: (record: NewRecord) => this.#owe(record) }
-    this.rules = history.rules < 5 ? ports.frozenRules(history.rules, rulePorts) : new Losers(rulePorts)
+    const { history } = ports
+    const owe = (record: NewRecord): void => this.#owe(record)
+    const pause = (cause: TroupeError): void => this.#refuseCode(cause)
+    const rulePorts = { calls: this.calls, history, owe, pause, now: () => this.now }
+    this.rules = history.rules < RULES_0_6 ? ports.frozenRules(history.rules, rulePorts) : new Rivals(rulePorts)
     if (history.rules > RULES_VERSION)
       this.divergence = new TroupeError('VERSION_SKEW', `a newer Troupe has begun ${this.name}: upgrade this program`)
   }
@@ -191,6 +204,7 @@ export class Replay implements Calls {
 
   /** Whether no code of the run will read a further signal. */
   get isDeaf(): boolean {
+    if (this.bug !== undefined) return false
     return this.hasCodeEnded && !this.isRenewing && (this.#protected.size === 0 || this.ending !== undefined)
   }
 
@@ -219,8 +233,10 @@ export class Replay implements Calls {
     this.now = Math.max(this.now, record.at)
     // This precedes the activation, whose microtasks must keep their order in each replay.
     for (const call of this.#failingCalls(record, due)) await call.noteCallers()
-    const large = due === undefined && record.type === 'done' && record.large
+    const large = due === undefined && record.type !== 'end' && largeOf(record)
     const whole = large ? { ...record, value: await this.load(large) } : record
+    if (whole.type === 'start') this.#input = whole.value
+    if (whole.type === 'start' && this.definition.options.input !== undefined) await this.#passInput()
     this.#activity = 'activation'
     if (due === undefined) this.#take(whole)
     else this.#expire(due)
@@ -246,6 +262,20 @@ export class Replay implements Calls {
     assert(name !== 'undone' || !this.undoing.scopes.has(this.#root), 'an undone run has no step left to undo')
     if (name === 'running' && this.open.size === 0 && !this.undoing.isStuck)
       this.#stray('awaits something other than the run')
+    if (this.divergence?.details.recorded !== undefined) await this.#explain(this.divergence)
+  }
+
+  /** Lets the code go on without executing its steps, because a `catch` or `finally` may hold a bug back. Returns that bug. */
+  async probe(): Promise<Error | undefined> {
+    this.#activity = 'activation'
+    for (let round = 0; round < PROBED_STEPS && !this.hasCodeEnded; round++) {
+      for (const call of [...this.open.values()]) if (call.kind === 'step') this.#close(call).resolve(NO_RESULT)
+      await this.#ports.settled()
+    }
+    const { bug } = this
+    this.#activity = 'idle'
+    this.bug = undefined
+    return bug
   }
 
   load(value: LargeValue): Promise<Uint8Array> {
@@ -292,6 +322,8 @@ export class Replay implements Calls {
         'TOO_LARGE',
         `a run may wait for at most ${OPEN_CALLS_LIMIT} calls at once: make them in batches`,
       )
+    if (details.isDated && isInSeconds(details.until ?? 0) && this.#ports.history.rules >= RULES_0_6)
+      throw dateInSeconds('the end of a sleep', details.until ?? 0)
     return this.#begin(kind, name, scope, details)
   }
 
@@ -370,6 +402,11 @@ export class Replay implements Calls {
     return this.undoing.concerns(loser, isNew) ? undone : undefined
   }
 
+  /** A stored run of an earlier version may have caught the error outside its race. */
+  threw(error: unknown, scope: Scope): void {
+    if (this.#ports.history.rules >= RULES_0_6 && scope.cancellation === undefined) this.#pausesAt(error)
+  }
+
   /** A stored run of an earlier version would mark its past races at the end of its history. */
   decided(members: readonly string[]): void {
     if (this.#ports.history.rules >= RULES_0_6)
@@ -382,7 +419,9 @@ export class Replay implements Calls {
   }
 
   errorOf(value: Uint8Array, classes: readonly ErrorClass[] = []): unknown {
-    return this.values.decodeError(value, [...classes, ...(this.definition.options.errors ?? [])])
+    const error = this.values.decodeError(value, [...classes, ...(this.definition.options.errors ?? [])])
+    if (error instanceof Error) this.#storedErrors.add(identityOf(error))
+    return error
   }
 
   /** Ends the waits that a finished part of the code has left behind, because an undoing would wait for them. */
@@ -459,7 +498,7 @@ export class Replay implements Calls {
     const { type } = record
     if (isOutcome(record)) this.#outcome(record)
     else if (type === 'spawn' || type === 'sent') this.#callOf(record.call)
-    else if (type === 'start') this.#start(record.value)
+    else if (type === 'start') this.#start()
     else if (type === 'permit' && record.call === RUN_TICKET) this.#beginCode()
     else if (type === 'cancel') this.#cancel(record.error)
     else if (type === 'resume') this.undoing.resume()
@@ -554,8 +593,18 @@ export class Replay implements Calls {
     this.#outcome(recordOf(expiry, this.now))
   }
 
-  #start(value: Uint8Array): void {
-    this.input = this.values.decode(value)
+  async #passInput(): Promise<void> {
+    try {
+      const input = await storedInput(this.#ports, this.#input)
+      if (input !== undefined) this.#input = input
+      else if (this.#ports.history.rules >= RULES_0_6) this.#owe(KEPT_INPUT)
+    } catch (error) {
+      this.#refuseCode(error as TroupeError)
+    }
+  }
+
+  #start(): void {
+    this.input = this.values.decode(this.#input)
     // A run with a limit begins with its permit. A fork has results before it asks for one.
     const first = this.#ports.history.records.find((each) => FIRST_TYPES.has(each.type) || isOutcome(each))
     if (first === undefined || !('call' in first) || first.call !== RUN_TICKET) this.#beginCode()
@@ -569,17 +618,39 @@ export class Replay implements Calls {
   }
 
   async #runCode(): Promise<void> {
-    const { history } = this.#ports
     try {
       // The code gets its own copy of the input, which it may change.
-      const input = this.values.decode(history.find({ type: 'start' })?.value ?? NO_BYTES)
+      const input = this.values.decode(this.#input)
       const result = await this.definition.code(new RunAccess(this, this.#root) as never, input as never)
       if (result instanceof NextInput) this.#codeEnded(result)
       else if (this.isContinued) this.#stray('has not returned the result of `run.continueAsNew`', 'add `return`')
       else this.#codeEnded({ state: 'completed', value: this.#stored(result) })
     } catch (error) {
-      this.#codeEnded(undefined, this.values.encodeError(error))
+      if (!this.#pausesAt(error)) this.#codeEnded(undefined, this.values.encodeError(error))
     }
+  }
+
+  /** Pauses the run if the code has thrown a bug, and nothing has decided to undo the run. Returns whether it has. */
+  #pausesAt(error: unknown): boolean {
+    const { history } = this.#ports
+    if (this.hasCodeEnded || this.cancellation !== undefined || this.#activity === 'idle') return false
+    if (!isBug(error, this.#length.steps > 0) || this.#storedErrors.has(identityOf(error))) return false
+    if (history.rules < RULES_0_6 && showsFailure(history.records.slice(this.position))) return false
+    this.#pause(error)
+    return true
+  }
+
+  /** Pauses the run for a mistake that the code has not thrown. */
+  #refuseCode(cause: TroupeError): void {
+    if (this.hasCodeEnded) this.divergence ??= cause
+    else this.#pause(cause)
+    if (this.bug === cause) this.lastStep = undefined
+  }
+
+  #pause(bug: Error): void {
+    this.bug = bug
+    this.#dropWaits(this.#root)
+    this.#enter({ name: 'paused' })
   }
 
   #stored(result: unknown): Uint8Array {
@@ -589,7 +660,7 @@ export class Replay implements Calls {
       options.result && validate(options.result, this.values.lenient.convert(result), what),
       `the schema for ${what}`,
     )
-    return this.values.encodeInCode(result, what)
+    return this.values.encodeInCode(result, what, PAYLOAD_LIMIT_BYTES)
   }
 
   #codeEnded(ending: End | NextInput | undefined, failure?: Uint8Array): void {
@@ -610,7 +681,9 @@ export class Replay implements Calls {
     const error = this.#isCancelled ? this.values.encodeError(cancelledError(this.name, 'cancelled')) : given
     this.#root.own = { error, at: this.now }
     this.#rejectCancelled(this.#root)
-    if (this.#state.name === 'queued' || this.#state.name === 'returned') void this.#unwind(error)
+    const { name } = this.#state
+    // The end of a `timeout` is no decision to undo a paused run.
+    if (name === 'queued' || name === 'returned' || (name === 'paused' && this.#isCancelled)) void this.#unwind(error)
   }
 
   /** Steps and children stay open until they have ended. */
@@ -626,6 +699,7 @@ export class Replay implements Calls {
   async #unwind(error: Uint8Array): Promise<void> {
     const failure = { error, at: this.now }
     const ending: End = { state: this.#isCancelled ? 'cancelled' : 'failed', value: error }
+    this.bug = undefined
     this.#enter({ name: 'undoing', failure })
     await this.undoing.undo(this.#root, error)
     this.#enter({ name: 'undone', failure, ending })
@@ -642,6 +716,7 @@ export class Replay implements Calls {
     const { type } = record
     const call = this.#callOf(record.call)
     if (call === undefined) return
+    if (call.kind === 'step' && !this.hasCodeEnded) this.lastStep = { key: call.key, position: this.position - 1 }
     call.mayHaveBegun = false
     call.isExpired = call.isWait
     if (type === 'retry' || (type === 'failed' && call.kind === 'undo')) this.trouble = record
@@ -658,19 +733,27 @@ export class Replay implements Calls {
 
   #close(call: Call): Call {
     this.calls.close(call)
-    this.rules.answered(call)
+    this.rules.answered?.(call)
     return call
   }
 
   #diverge(recorded: string): void {
     const requested = [...this.open.keys()].slice(0, 5).map(callTitle)
-    const thrown = this.failure && `throws "${messageOf(this.errorOf(this.failure.error))}"`
+    const error = this.bug ?? (this.failure && this.errorOf(this.failure.error))
+    const thrown = error === undefined ? undefined : `throws "${messageOf(error)}"`
     const instead = thrown ?? (requested.length > 0 ? `asks for ${requested.join(', ')}` : 'returns')
     this.divergence = new TroupeError(
       'DIVERGED',
       `the history has ${recorded}, but the code ${instead}: restore the former steps, and use \`run.version\` for new ones`,
       { details: { recorded, requested } },
     )
+  }
+
+  /** Names the bug that has led the code to other steps than those of the history. */
+  async #explain({ message, details }: TroupeError): Promise<void> {
+    const bug = this.hasCodeEnded ? undefined : await this.probe()
+    const found = `${message.slice(0, message.lastIndexOf(': restore'))}, and then throws "${String(bug)}": mend that error`
+    if (bug !== undefined) this.divergence = new TroupeError('DIVERGED', found, { details })
   }
 
   #stray(what: string, remedy = 'await only calls of `run`, and move other work into steps'): void {

@@ -1,5 +1,7 @@
 /** The rules of a run decide which wait gets a signal, and which waits have lost. A run keeps its rules until its end. */
 
+import type { TroupeError } from '../../../base/error.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import type { RunHistory } from '../history/history.ts'
 import type { HistoryRecord, NewRecord } from '../history/record.ts'
 import type { Call, Executor } from './call.ts'
@@ -12,7 +14,9 @@ export interface RulePorts {
   readonly history: RunHistory
   /** Adds a record to the history, unless it is there. */
   owe(record: NewRecord): void
-  warn(message: string): void
+  /** The time of the run. */
+  readonly now: () => WallMillis
+  pause(cause: TroupeError): void
 }
 
 export interface Rules {
@@ -26,7 +30,7 @@ export interface Rules {
   /** Chooses among the waits for a signal, or else sets at least one of them aside. */
   takerOf(signal: Signal, value: unknown, waiting: readonly Call[]): Call | undefined
   /** Called when a call has got its outcome, before the code goes on. */
-  answered(call: Call): void
+  answered?(call: Call): void
   /** Precedes `endActivation`, which waits for it. */
   look?(): Promise<unknown> | undefined
   /** Called when the code has made all calls that follow from an event. `isOver` says that no code runs any more. */
@@ -34,7 +38,7 @@ export interface Rules {
   readonly frozen?: FrozenRules
 }
 
-/** The further differences of the rules of earlier versions. They also refuse a deadline that has passed. */
+/** The further differences of the rules of versions 0.3.0 and 0.4.0. They also refuse a deadline that has passed. */
 export interface FrozenRules {
   /** Whether a wait begins late if the work beside it does: see `OpenCalls.beginLate`. */
   readonly beginsLate: boolean

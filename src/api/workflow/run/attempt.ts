@@ -37,6 +37,8 @@ export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
   /** Holds the other steps of the run's key, or of its workflow. */
   hold(asked: SlowDown): Promise<void>
   labels(): Record<string, string>
+  /** Pauses the run if the last attempt of a step has ended with a bug. Returns whether it has. */
+  pausesAt(key: string, error: unknown): boolean
   /** Commits the result and the effects of a step. Rejects with the error of `check`, when the code has seen all records. */
   commit(record: Done, effects: readonly TransactionEffect[], check: () => void): Promise<void>
   /** Commits the effects of an abandoned step together with the debt of its `undo`. */
@@ -236,6 +238,7 @@ export class StepAttempt {
     // `around` must also hear of an attempt that fails after its function has returned, or while that goes on.
     if (this.#hasReturned || this.#goesOn) void this.#surround(() => Promise.reject(error))?.catch(() => {})
     const record = await this.#failureOf(error, base)
+    if (record.type === 'failed' && this.#ports.pausesAt(this.call.key, error)) return false
     await (record.type === 'failed' && own !== undefined ? own.fail(record) : this.#ports.record(record))
     return true
   }

@@ -10,7 +10,7 @@ import { newHead } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
 import type { Head } from '../history/head.ts'
 import type { RunHistory } from '../history/history.ts'
-import { type HistoryRecord, type NewRecord, recordOf, recordsOf } from '../history/record.ts'
+import { type HistoryRecord, largeOf, type NewRecord, recordOf } from '../history/record.ts'
 import { RunLog } from '../history/run-log.ts'
 import { derived } from '../history/values.ts'
 import { LargeValues } from '../large/values.ts'
@@ -31,7 +31,7 @@ export async function storeDebt(
   const end = history.records.findIndex((record) => record.type === 'failed' && record.call === call)
   const debt = recordOf({ type: 'debt', call, origin: store.values.encodeOwn(log.id) }, now)
   const records = [...history.records.slice(0, end).flatMap(copyOf), debt, recordOf(done, now)]
-  const large = recordsOf(records, 'done').flatMap((record) => record.large ?? [])
+  const large = records.flatMap((record) => largeOf(record) ?? [])
   const pages = await retry(parts, { ...LONG_PAUSES, isTransient }, parts.closed, async () => {
     await new LargeValues(store).copy(large, { run: log.id, nonce: head.nonce }, { run: id, nonce }, NO_OPTIONS)
     return store.writePages(id, nonce, records, NO_OPTIONS)

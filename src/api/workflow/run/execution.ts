@@ -4,6 +4,7 @@ import { defined } from '../../../base/argument.ts'
 import { withJitter } from '../../../base/backoff.ts'
 import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer, WallMillis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
@@ -11,7 +12,7 @@ import type { TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import type { SlowDown } from '../../message/slow-down.ts'
 import type { RunState } from '../definition/handle.ts'
-import { RECOVERIES_LIMIT, STEPS_LIMIT, WARNING_SHARE } from '../definition/limits.ts'
+import { RECOVERIES_LIMIT, RUN_VALUE_LIMIT_BYTES, STEPS_LIMIT, WARNING_SHARE } from '../definition/limits.ts'
 import { ask, cancelIfLate, type End, finish, release, releaseSteps, setAlarm, unreadOf } from '../history/changes.ts'
 import { readEntries, sizeOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
@@ -30,14 +31,17 @@ import {
   type StreamEntry,
 } from '../history/record.ts'
 import type { CodeView, RunLog } from '../history/run-log.ts'
+import { derived } from '../history/values.ts'
 import { LargeResults } from '../large/results.ts'
 import { NextInput } from '../replay/access.ts'
+import { isBugOfStep } from '../replay/bugs.ts'
 import type { Call, Work } from '../replay/call.ts'
+import { checkedInput } from '../replay/input.ts'
 import type { Replay } from '../replay/replay.ts'
 import { activate, gatesOf, hasLimits, keyOf, renew, timeoutOf } from './activation.ts'
 import { type AttemptPorts, StepAttempt } from './attempt.ts'
-import { checkedInput } from './checked.ts'
 import { Children, givenUp } from './children.ts'
+import { explained } from './cleanup.ts'
 import { storeDebt } from './debt.ts'
 import { enter, needsBreak, type RunHost, replayFor, takeBreak } from './host.ts'
 import { OwnCommit } from './own-commit.ts'
@@ -96,7 +100,9 @@ export class Execution {
   /** Whether a change of the whole run is being committed. */
   #isConcluding = false
   #hasWarned = false
-  /** The input of the next history: `'checking'` while its schema runs, then the output or the refusal of the schema. */
+  /** The cause with which a bug pauses the run. */
+  #cause: unknown
+  /** The next input or a large result: `'checking'` while it is checked and stored, then its stored form or its refusal. */
   #next: 'checking' | PromiseSettledResult<Uint8Array> | undefined
   #timer: Timer | undefined
 
@@ -123,7 +129,6 @@ export class Execution {
       load: (value) => results.load(value),
       // A step may cause this while the execution looks at the open calls.
       strayed: () => void Promise.resolve().then(() => this.poke()),
-      warn: (message) => host.observer.warn(id, 'SIGNAL_UNREAD', message),
     })
     this.#ports = {
       parts,
@@ -134,6 +139,7 @@ export class Execution {
       hold: (asked) => this.#hold(asked),
       readStream: () => this.#readStream(),
       labels: () => this.#presentLabels(),
+      pausesAt: (key, error) => this.#pausesAt(key, error),
       commit: (record, effects, check) => this.#commit(record, effects, check),
       commitLate: (record, effects) => storeDebt(host, { head, history, log }, record, effects),
       source: `${definition.name}/${head.nonce.toString(36)}`,
@@ -216,6 +222,8 @@ export class Execution {
     while (replay.isBehind && !this.isOver) {
       await replay.advance()
       if (needsBreak(replay, this.#host.parts)) await takeBreak(this.#host.parts)
+      if (replay.bug !== undefined && !replay.isBehind)
+        this.#cause ??= await explained(this.#host, replay, this.#head, this.history)
     }
     this.#isPumping = false
     if (this.isOver) return
@@ -227,13 +235,15 @@ export class Execution {
   }
 
   #act(): void {
-    const { divergence = this.replay.refusedValue, ending, owed } = this.replay
+    const { bug, divergence = this.replay.refusedValue, ending, owed } = this.replay
+    const cause = bug === undefined ? divergence : this.#cause
+    if (cause !== undefined) this.#pause(cause)
+    if (cause !== undefined) return
     if (this.replay.rules.frozen?.beginsLate !== false) this.replay.calls.beginLate(this.#now())
     this.replay.oweDeadlines()
     for (const record of owed.splice(0)) void this.#change((draft) => draft.add(record))
     const obstacle = this.#obstacle()
-    if (divergence !== undefined) this.#halt('paused', divergence)
-    else if (ending !== undefined) this.#end(ending)
+    if (ending !== undefined) this.#end(ending)
     else if (obstacle !== undefined) this.#halt('stuck', obstacle)
     else {
       const survey: Survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
@@ -243,6 +253,20 @@ export class Execution {
       this.#arm(survey)
       this.#report(survey)
     }
+  }
+
+  /** Mended code may do everything else differently, so the history gets only the marks. */
+  #pause(cause: unknown): void {
+    const marks = this.replay.owed.splice(0).filter(({ type }) => type === 'mark')
+    if (marks.length === 0) this.#halt('paused', cause)
+    else this.#conclude((draft) => marks.map((mark) => draft.add(mark)), false)
+  }
+
+  #pausesAt(key: string, error: unknown): boolean {
+    const call = this.replay.open.get(key)
+    const pauses = call?.kind === 'step' && !this.replay.stopOf(call) && isBugOfStep(error, this.history.steps > 0)
+    if (pauses) this.#halt('paused', error)
+    return pauses
   }
 
   /** Tells why a run must not go on by itself. */
@@ -480,28 +504,41 @@ export class Execution {
   }
 
   #end(ending: End | NextInput): void {
-    const { open, values } = this.replay
+    const { open } = this.replay
     const owed = open.size === 0 ? [] : [...open.values()].filter((call) => this.#children.isOwed(call))
     for (const call of owed) this.#children.serve(call, undefined, this.#now())
     if (owed.length > 0) return
-    if (ending instanceof NextInput) this.#check(ending)
-    else this.#endHistory((draft) => finish(draft, ending, values))
+    if (ending instanceof NextInput || ending.value.length > RUN_VALUE_LIMIT_BYTES) this.#check(ending)
+    else this.#finish(ending)
+  }
+
+  #finish(ending: End): void {
+    this.#endHistory((draft) => finish(draft, ending, this.replay.values))
   }
 
   /** A next input that does not fit is a fault of the code, so the run is paused until a deploy corrects that. */
-  #check({ input }: NextInput): void {
+  #check(ending: End | NextInput): void {
     const next = this.#next
     this.#next ??= 'checking'
     if (next === undefined)
-      void Promise.allSettled([checkedInput(this.#host.definition, input, this.replay.values)]).then(([outcome]) => {
+      void Promise.allSettled([this.#place(ending)]).then(([outcome]) => {
         this.#next = outcome
         this.poke()
       })
     const survey: Survey = { now: this.#now(), isActive: true, wakeAt: this.#deadline }
-    if (typeof next === 'object' && next.status === 'fulfilled') this.#continue(next.value)
-    else if (typeof next === 'object') this.#halt('paused', next.reason)
     // A `timeout` or a cancellation does not wait for the schema.
-    else if (next === undefined || !this.#isLate(survey)) this.#arm(survey)
+    if (typeof next !== 'object') {
+      if (next === undefined || !this.#isLate(survey)) this.#arm(survey)
+    } else if (next.status === 'rejected') this.#halt('paused', next.reason)
+    else if (ending instanceof NextInput) this.#continue(next.value)
+    else this.#finish({ ...ending, value: next.value })
+  }
+
+  async #place(ending: End | NextInput): Promise<Uint8Array> {
+    const [{ results }, { nonce }] = [this.#ports, this.#head]
+    if (!(ending instanceof NextInput)) return results.placeLast(ending.value, nonce)
+    const input = await checkedInput(this.#host.definition, ending.input, this.replay.values, PAYLOAD_LIMIT_BYTES)
+    return results.placeLast(input, derived(nonce, 'next'))
   }
 
   #continue(input: Uint8Array): void {
@@ -513,7 +550,7 @@ export class Execution {
     ]
     if (unread().reduce((sum, signal) => sum + sizeOf(signal), 0) > CARRIED_BYTES) {
       const message = '`run.continueAsNew` carries at most 4 MiB of unread signals: read them first'
-      this.#halt('stuck', new TroupeError('TOO_LARGE', message))
+      this.#halt('paused', new TroupeError('TOO_LARGE', message))
       return
     }
     const { doubtful } = rules
@@ -585,7 +622,7 @@ export class Execution {
     }, false)
   }
 
-  /** The labels of the run, if the code has changed them. Too many make the run stuck, unless it is being undone. */
+  /** The labels of the run, if the code has changed them. Too many pause the run, unless it is being undone. */
   #labels(): Head['labels'] | undefined {
     const { labels: changes } = this.replay
     const former = this.#log.head?.labels
@@ -594,8 +631,8 @@ export class Execution {
       const labels = relabelled(former, changes)
       return labels === former ? undefined : labels
     } catch (error) {
-      if (this.#isStopping) return undefined
-      throw error
+      if (!this.#isStopping) this.#halt('paused', error)
+      return undefined
     }
   }
 

@@ -69,7 +69,7 @@ const HALTED: readonly Check[] = [
     code: 'RUNS_PAUSED',
     state: ['paused'],
     adjective: 'paused',
-    remedy: ': the code does not fit the history. Deploy code that fits, or kill the runs.',
+    remedy: ': the code has a bug, or does not fit the history. Deploy mended code, and the runs go on.',
   },
   {
     code: 'RUNS_STUCK',

@@ -204,15 +204,20 @@ test.each<[string, RegExp, (run: WorkflowRun) => unknown]>([
   ['UNSERIALIZABLE', /input of child 'plain'/, (run) => run.child(plain, work)],
   ['CONFLICT', /another input/, (run) => run.child(plain, 2, { id: 'a' })],
   ['TOO_LARGE', /progress/, (run) => run.progress(sized(16_385))],
-  ['TOO_LARGE', /next input/, (run) => run.continueAsNew(sized(1_000_001))],
+  ['TOO_LARGE', /next input/, (run) => run.continueAsNew(new Uint8Array(2 ** 28))],
   ['VALIDATION', /result of workflow 'w'/, () => 'no number'],
-])('code that causes %s and %s fails its run, which is undone', async (code, message, misuse) => {
+])('code that causes %s and %s pauses its run if that is a bug, and else is undone', async (code, message, misuse) => {
   const saga = async (run: WorkflowRun) => run.step(...stage.undoable('before')).then(() => misuse(run))
   const flawed = defineWorkflow('w', saga, { signals: { go: true }, result: NUMBER })
   const troupe = stage.open(flawed, plain)
   const other = await stage.start(troupe, plain, 1)
-  await expect(stage.result(await stage.start(troupe, flawed))).rejects.toMatchObject(refusal(code, message))
-  expect([stage.done.join().replace(',once', ''), await statesOf(other)]).toEqual(['before,undo before', ['waiting']])
+  const run = await stage.start(troupe, flawed)
+  await stage.world.pass(10_000)
+  const [state, done] = /TIMEOUT|CONFLICT|VALIDATION/.test(code)
+    ? ['failed', 'before,undo before']
+    : ['paused', 'before']
+  expect(await run.status()).toMatchObject({ state, error: refusal(code, message) })
+  expect([stage.done.join().replace(',once', ''), await statesOf(other)]).toEqual([done, ['waiting']])
 })
 
 test.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
@@ -323,6 +328,6 @@ test.for([4, 5])(
     const run = await stage.run(deaf, false)
     for (let left = count; left > 0; left--) await stage.tell(run.signal('unread', sized(1_000_000)))
     await stage.tell(run.signal('go'))
-    expect(await statesOf(run)).toEqual([count === 4 ? 'completed' : 'stuck'])
+    expect(await statesOf(run)).toEqual([count === 4 ? 'completed' : 'paused'])
   },
 )

@@ -68,21 +68,6 @@ test('a signal is given once although the code awaits a `Promise.all` again afte
   expect(await stage.result(run)).toEqual(['ann', 'bob'])
 })
 
-test('a replaced wait that the code awaits again gets its signal although a listener is open', async () => {
-  const flow = defineWorkflow('w', async (run) => {
-    void run.signal('withdraw').then(() => {})
-    const approval = async () => await run.signal('approved')
-    const first = approval()
-    await Promise.race([first, run.sleep(100)])
-    await Promise.all([first, approval()])
-  })
-  const run = await stage.run(flow)
-  await stage.world.pass(200)
-  for (const name of ['ann', 'bob']) await stage.tell(run.signal('approved', name))
-  await stage.world.pass(60_000)
-  expect(await statesOf(run)).toEqual(['completed'])
-})
-
 test('an async listener that has raced a sleep gets its signal during the next steps', async () => {
   const flow = defineWorkflow('w', async (run) => {
     let isWithdrawn = false
@@ -98,16 +83,6 @@ test('an async listener that has raced a sleep gets its signal during the next s
   await stage.world.pass(200)
   await stage.tell(run.signal('withdraw'))
   expect(await stage.result(run)).toBe('withdrawn')
-})
-
-test('a signal in a `Promise.all` whose other wait times out is read later or shown', async () => {
-  const flow = defineWorkflow('w', (run) =>
-    Promise.all([run.signal('a'), run.signal('b', { timeout: 100 })]).catch(() => 'late'),
-  )
-  const run = await stage.run(flow)
-  await stage.tell(run.signal('a'))
-  await stage.result(run)
-  expect((await run.status())?.unread).toEqual({ a: 1 })
 })
 
 test('a step after a child has its whole time, although the result of the child has waited for a program', async () => {

@@ -4,7 +4,6 @@ import { beforeEach, expect, expectTypeOf, test } from 'vitest'
 import { defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { aborted, DAY, failing, never, Stage, statesOf } from './stage.ts'
 
-const allOf = (...members: Promise<unknown>[]) => Promise.all(members)
 let stage: Stage
 beforeEach(() => {
   stage = new Stage()
@@ -127,18 +126,6 @@ test('a wait that has lost to a function neither wakes the run nor adds to its h
   const run = await stage.run(flow)
   await stage.world.pass(200)
   expect(await run.status()).toMatchObject({ waitsFor: ["signal 'end'"], steps: 1 })
-})
-
-test('a race does not make a `Promise.all` beside it lose', async () => {
-  const flow = defineWorkflow('w', async (run) => {
-    const first = allOf(run.signal('go'))
-    await run.race({ late: run.sleep(10) })
-    return Promise.all([first, allOf(run.signal('go'))])
-  })
-  const run = await stage.run(flow)
-  await stage.world.pass(50)
-  for (const value of [1, 2]) await stage.tell(run.signal('go', value))
-  expect(await stage.result(run)).toEqual([[1], [2]])
 })
 
 test('a race in a loser rejects, although its own member catches the cancellation', async () => {

@@ -1,42 +1,14 @@
 /** Runs that versions 0.3.0 and 0.4.0 have begun keep the rules of these versions. */
 
 import { beforeEach, describe, expect, test } from 'vitest'
-import { readRecords, rowOf, writeRow } from '../../../../src/api/workflow/history/codec.ts'
-import { decodeHead, encodeHead } from '../../../../src/api/workflow/history/head.ts'
-import { ByteWriter } from '../../../../src/base/binary/bytes.ts'
-import { defineWorkflow, type WorkflowDefinition, type WorkflowRun } from '../../../../src/entry/index.ts'
+import { defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
+import { begunBy, writeAs } from './former.ts'
 import { Stage } from './stage.ts'
 
 let stage: Stage
 beforeEach(() => {
   stage = new Stage()
 })
-
-/** Stores the next change of a run as an earlier version does: it has taken the run, and names no rules. */
-function writeAs(version: string) {
-  stage.around = (commit, effects) => {
-    const written = effects.at(-1) as { value: Uint8Array }
-    const [head, writer] = [decodeHead(written.value), new ByteWriter()]
-    for (const record of readRecords(head.tail))
-      if (record.type !== 'rules') writeRow(writer, rowOf({ ...record, isFormer: version === '0.3.0' }))
-    const value = encodeHead({ ...head, version: 1, keep: 1e9, tail: writer.copy() }, writer)
-    Object.assign(written, { value, hunks: undefined })
-    stage.around = (next) => next()
-    return commit()
-  }
-}
-
-async function begunBy<Input, Result, Signals>(
-  version: string,
-  workflow: WorkflowDefinition<Input, Result, Signals>,
-  input?: Input,
-) {
-  writeAs(version)
-  const run = await stage.start(stage.open(), workflow, input)
-  stage.open(workflow)
-  await stage.world.pass(1)
-  return run
-}
 
 describe.each(['0.3.0', '0.4.0'])('in a run of %s', (version) => {
   const cart = defineWorkflow('cart', async (run: WorkflowRun<{ add: string; pay: undefined }>, items: string[]) => {
@@ -49,7 +21,7 @@ describe.each(['0.3.0', '0.4.0'])('in a run of %s', (version) => {
   })
 
   test('a wait whose `then` has lost a race takes no signal, also in a fresh history and in a fork', async () => {
-    const run = await begunBy(version, cart, [])
+    const run = await begunBy(stage, version, cart, [])
     for (const item of ['tea', 'renew', 'jam', 'oil']) await stage.tell(run.signal('add', item))
     const fork = await stage.tell(run.fork({ from: 'add', count: 2 }))
     for (const each of [run, fork]) await stage.tell(each.signal('pay'))
@@ -59,7 +31,7 @@ describe.each(['0.3.0', '0.4.0'])('in a run of %s', (version) => {
   test('a fresh history has the rules of today if the code has a higher version', async () => {
     const code = async (run: WorkflowRun, isFresh: boolean) =>
       isFresh ? run.signal('go', { timeout: -1, otherwise: 'now' }) : run.continueAsNew(true)
-    writeAs(version)
+    writeAs(stage, version)
     const flow = defineWorkflow('w', code, { version: 2 })
     const run = await stage.start(stage.open(), flow, false)
     stage.open(flow)
@@ -68,6 +40,7 @@ describe.each(['0.3.0', '0.4.0'])('in a run of %s', (version) => {
 
   test('a deadline that has passed is refused, because the code may have caught that error', async () => {
     const run = await begunBy(
+      stage,
       version,
       defineWorkflow('w', (run) => run.signal('go', { timeout: -1 })),
     )
@@ -79,7 +52,7 @@ describe.each(['0.3.0', '0.4.0'])('in a run of %s', (version) => {
       await run.race({ both: (run) => Promise.all([run.signal('a'), run.signal('b')]), late: run.sleep(100) })
       return run.race({ a: run.signal('a'), b: run.signal('b') })
     })
-    const run = await begunBy(version, exact)
+    const run = await begunBy(stage, version, exact)
     await stage.tell(run.signal('a', 1))
     expect(await stage.result(run)).toEqual({ name: 'a', value: 1 })
   })
@@ -97,7 +70,7 @@ test.each([
     await run.step('escalate', () => {})
     return run.signal('end').then(() => 'escalated')
   })
-  writeAs(version)
+  writeAs(stage, version)
   const run = await stage.start(stage.open(), contract)
   const first = stage.open(contract)
   for (const name of ['legal', 'finance']) {
@@ -115,7 +88,7 @@ test('a late signal that version 0.3.0 has stored still wins its wait in a repla
   await stage.start(first, offer)
   const run = (await stage.replace(first)).workflow(offer).run('a')
   await stage.world.pass(500)
-  writeAs('0.3.0')
+  writeAs(stage, '0.3.0')
   await stage.tell(run.signal('go', 'late'))
   stage.open(offer)
   expect(await stage.result(run)).toBe('late')
@@ -136,7 +109,7 @@ describe('in a run of 0.4.0', () => {
       }
       return 'expired'
     })
-    const run = await begunBy('0.4.0', reminding)
+    const run = await begunBy(stage, '0.4.0', reminding)
     await stage.world.pass(350)
     for (const name of ['legal', 'finance']) await stage.tell(run.signal(name, true))
     expect(await stage.result(run)).toBe(2)
@@ -157,7 +130,7 @@ describe('in a run of 0.4.0', () => {
         }
         return 'nobody'
       })
-      const run = await begunBy('0.4.0', vote)
+      const run = await begunBy(stage, '0.4.0', vote)
       await stage.world.pass(150)
       await stage.tell(run.signal(sent, sent))
       expect([await stage.result(run), (await run.status())?.unread]).toEqual([result, unread])
@@ -175,7 +148,7 @@ describe('in a run of 0.4.0', () => {
       await run.step('work', stage.effect('work', 100))
       return run.signal('go', { timeout: 100, otherwise: 'lost' })
     })
-    const run = await begunBy('0.4.0', flow)
+    const run = await begunBy(stage, '0.4.0', flow)
     await stage.world.pass(50)
     await stage.tell(run.signal('go', 'got'))
     expect(await stage.result(run)).toBe('got')
@@ -188,7 +161,7 @@ describe('in a run of 0.4.0', () => {
       await run.sleep(100)
       return run.continueAsNew(true)
     })
-    const run = await begunBy('0.4.0', flow, false)
+    const run = await begunBy(stage, '0.4.0', flow, false)
     await stage.world.pass(50)
     await stage.tell(run.signal('go', 'late'))
     expect([await stage.result(run), (await run.status())?.unread]).toEqual(['once', { go: 1 }])
@@ -201,7 +174,7 @@ describe('in a run of 0.4.0', () => {
       await run.sleep(100)
       return run.signal('answer', { timeout: 10 }).finally(() => stage.done.push('end'))
     })
-    const run = await begunBy('0.4.0', racing)
+    const run = await begunBy(stage, '0.4.0', racing)
     await stage.world.pass(50)
     await stage.tell(run.signal('answer', 'yes'))
     expect([await stage.result(run), stage.done]).toEqual(['yes', ['end']])

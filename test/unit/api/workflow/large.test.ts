@@ -353,7 +353,7 @@ describe('a fork', () => {
   })
 })
 
-test('a driver that cannot read payloads keeps results in the history, and fails a step above 1,000,000 bytes', async () => {
+test('a driver that cannot read payloads keeps results in the history, and pauses a run above 1,000,000 bytes', async () => {
   const stage = new Stage()
   const { driver } = stage.world
   const hiding = (messages: Messages, name: PropertyKey): unknown =>
@@ -365,7 +365,8 @@ test('a driver that cannot read payloads keeps results in the history, and fails
   })
   const run = await stage.run(agent)
   const refusal = { code: 'TOO_LARGE', message: expect.stringMatching(/step 'more'.*1000000/) }
-  await expect(stage.result(run)).rejects.toMatchObject(refusal)
+  await stage.world.pass(1000)
+  expect(await run.status()).toMatchObject({ state: 'paused', error: refusal })
   expect((await driver.queueAdmin.queues({})).filter(({ name }) => name.includes('large'))).toEqual([])
 })
 
@@ -393,4 +394,58 @@ test('`saveRuns` refuses runs whose large results no text could hold', { tags: '
   const troupe = stage.open(agent)
   await stage.result(await stage.start(troupe, agent))
   await expect(saveRuns(troupe, [agent])).rejects.toMatchObject({ code: 'TOO_LARGE' })
+})
+
+describe('the result or the next input of a run', () => {
+  test('may be large, reaches tools by its size, and goes with its run', async () => {
+    const stage = new Stage()
+    const agent = agentWith((run) => run.step('render', () => filled(LARGE)))
+    const troupe = stage.open(agent)
+    const run = await stage.start(troupe, agent)
+    await stage.world.pass(2 * HOUR)
+    expect(shortly(await stage.result(stage.open().workflow(agent).run('a')))).toBe(`${LARGE} × 7`)
+    expect((await run.history()).at(-1)).toMatchObject({ type: 'end', valueBytes: LARGE + 1 })
+    expect(await replayRuns(await saveRuns(troupe, [agent]), [agent])).toMatchObject({ ok: true })
+    await stage.tell(run.delete())
+    expect((await stored(stage))[0]).toBe(0)
+  })
+
+  test('stays with a parent after its child has expired', async () => {
+    const stage = new Stage()
+    const child = defineWorkflow('child', async () => filled(LARGE), { retention: HOUR })
+    const agent = agentWith(async (run) => {
+      const result = await run.child(child, undefined, { id: 'c' })
+      await run.signal('go')
+      return shortly(result)
+    })
+    const first = stage.open(agent, child)
+    const run = await stage.start(stage.open(), agent)
+    await stage.world.pass(DAY)
+    expect(await statesOf(first.workflow(child).run('c'))).toEqual([undefined])
+    await stage.replace(first, agent, child)
+    await stage.tell(run.signal('go'))
+    expect(await stage.result(run)).toBe(`${LARGE} × 7`)
+  })
+
+  test('begins the next history, also in a replay and a fork, and goes with it', async () => {
+    const stage = new Stage()
+    const agent = defineWorkflow(
+      'agent',
+      async (run: WorkflowRun<{ go: undefined }, Uint8Array>, input: Uint8Array) => {
+        if (input[0] !== 3) return run.continueAsNew(filled(LARGE, Number(input[0]) + 1))
+        await run.step('note', stage.effect('note'))
+        await run.signal('go')
+        return shortly(input)
+      },
+    )
+    const first = stage.open(agent)
+    const run = await stage.start(stage.open(), agent, filled(1, 0))
+    await stage.world.pass(2 * MINUTE)
+    expect((await stored(stage))[0]).toBe(1)
+    await stage.world.pass(DAY)
+    await stage.replace(first, agent)
+    const runs = [run, await stage.tell(run.fork({ from: 'note' }))]
+    for (const each of runs) await stage.tell(each.signal('go'))
+    for (const each of runs) expect(await stage.result(each)).toBe(`${LARGE} × 3`)
+  })
 })

@@ -2,9 +2,8 @@
 
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
-import { Stage, statesOf } from './stage.ts'
+import { Stage } from './stage.ts'
 
-const allOf = (...members: Promise<unknown>[]) => Promise.all(members)
 let stage: Stage
 beforeEach(() => {
   stage = new Stage()
@@ -61,7 +60,7 @@ test('a replay gives a signal to the wait that the history names, although the c
       const first = run.signal('go')
       if (listens) void first.then(() => stage.done.push('first'))
       await Promise.race([first, run.sleep(10)])
-      return [await run.signal('go'), await run.signal('end')]
+      return [await run.scope((own) => own.signal('go')), await run.signal('end')]
     })
   const first = stage.open(version(false))
   const run = await stage.start(stage.open(), version(false))
@@ -102,17 +101,6 @@ test('a timer that has lost a race is over when the code looks again after its t
   expect(await stage.result(run)).toBeUndefined()
 })
 
-test('two branches that await the same signals get them in turn', async () => {
-  const flow = defineWorkflow('w', (run) => Promise.all([approvals(run), run.sleep(10).then(() => approvals(run))]))
-  const run = await stage.run(flow)
-  await stage.world.pass(50)
-  for (const round of [1, 2]) for (const name of ['legal', 'finance']) await stage.tell(run.signal(name, round))
-  expect(await stage.result(run)).toEqual([
-    [1, 1],
-    [2, 2],
-  ])
-})
-
 test('a `Promise.all` that the code has awaited after its race gives no signal to the next one', async () => {
   const flow = defineWorkflow('w', async (run) => {
     const both = approvals(run)
@@ -126,43 +114,6 @@ test('a `Promise.all` that the code has awaited after its race gives no signal t
     [1, 1],
     [2, 2],
   ])
-})
-
-test('a `Promise.all` with a second handler is replaced after it has lost the next race', async () => {
-  const flow = defineWorkflow('w', async (run) => {
-    for (;;) {
-      const both = approvals(run)
-      both.catch(() => {})
-      const answers = await Promise.race([both, run.sleep(100)])
-      if (answers !== undefined) return answers
-    }
-  })
-  const run = await stage.run(flow)
-  await stage.tell(run.signal('legal', 1))
-  await stage.world.pass(150)
-  await stage.tell(run.signal('finance', 2))
-  expect(await statesOf(run)).toEqual(['completed'])
-  expect(await stage.result(run)).toEqual([1, 2])
-})
-
-test('a `Promise.all` with one signal is replaced too', async () => {
-  const flow = defineWorkflow('w', async (run) => {
-    for (let round = 0; ; round++) if (await Promise.race([allOf(run.signal('go')), run.sleep(100)])) return round
-  })
-  const run = await stage.run(flow)
-  await stage.world.pass(250)
-  await stage.tell(run.signal('go'))
-  expect(await stage.result(run)).toBe(2)
-})
-
-test('the log warns if the `then` of an earlier round takes the signal of a loop', async () => {
-  const flow = defineWorkflow('w', async (run) => {
-    while (!(await Promise.race([run.signal('pay').then(() => true), run.sleep(100)])));
-  })
-  const run = await stage.run(flow)
-  await stage.world.pass(150)
-  await stage.tell(run.signal('pay'))
-  expect(stage.warnings).toMatchObject([{ code: 'SIGNAL_UNREAD', message: expect.stringContaining('use `run.race`') }])
 })
 
 test('a cancellation that reaches the end of a chain is no unhandled rejection', async () => {
@@ -185,69 +136,9 @@ test('a cancellation that reaches the end of a chain is no unhandled rejection',
   expect([(await run.status())?.state, reasons]).toEqual(['cancelled', []])
 })
 
-test('the `timeout` of a `Promise.all` that was replaced still reaches its listener', async () => {
-  const flow = defineWorkflow('w', async (run) => {
-    const [began, first] = [run.now(), allOf(run.signal('go', { timeout: 1000 }))]
-    await Promise.race([first, run.sleep(100)])
-    const value = await allOf(run.signal('go'))
-    return [value, await first.catch(() => run.now() - began)]
-  })
-  const run = await stage.run(flow)
-  await stage.world.pass(200)
-  await stage.tell(run.signal('go', 1))
-  expect(await stage.result(run)).toEqual([[1], 1000])
-})
-
 const nap = async (run: WorkflowRun): Promise<void> => {
   await run.sleep(100)
 }
-
-test.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
-  ['an async function', (run) => Promise.race([approvals(run), nap(run)])],
-  [
-    'a race of a later activation',
-    async (run) => {
-      const both = approvals(run)
-      await run.step('ask', () => {})
-      return Promise.race([both, run.sleep(100)])
-    },
-  ],
-  [
-    'the second of two races',
-    (run) => Promise.race([approvals(run), Promise.race([run.signal('x'), run.signal('y')]), run.sleep(100)]),
-  ],
-])('a `Promise.all` that has lost to %s is replaced, also if it has completed meanwhile', async (_, round) => {
-  const flow = defineWorkflow('w', async (run) => {
-    for (;;) {
-      const answers = await round(run)
-      if (answers !== undefined) return answers
-      await run.step('remind', stage.effect('remind', 100))
-    }
-  })
-  const troupe = stage.open(flow)
-  for (const pause of [0, 100]) {
-    const run = await stage.start(troupe, flow, undefined, `${pause}`)
-    await stage.world.pass(150)
-    await stage.tell(run.signal('legal', 1))
-    await stage.world.pass(pause)
-    await stage.tell(run.signal('finance', 2))
-    await stage.world.pass(1000)
-    expect(await statesOf(run)).toEqual(['completed'])
-    expect(await stage.result(run)).toEqual([1, 2])
-  }
-})
-
-test('a `Promise.all` that a function awaits is not replaced after an unrelated race', async () => {
-  const flow = defineWorkflow('w', (run) => {
-    const first = async () => await approvals(run)
-    const second = () => Promise.race([run.signal('hurry'), run.sleep(100)]).then(first)
-    return Promise.all([first(), second()])
-  })
-  const run = await stage.run(flow)
-  await stage.world.pass(200)
-  for (const value of [1, 2, 3, 4]) await stage.tell(run.signal(value % 2 === 1 ? 'legal' : 'finance', value))
-  expect((await stage.result(run)).flat()).toEqual([1, 2, 3, 4])
-})
 
 test('a wait that has lost to an async function takes its signal as late in a replay as at first', async () => {
   const flow = defineWorkflow('w', async (run) => {
@@ -264,18 +155,4 @@ test('a wait that has lost to an async function takes its signal as late in a re
   await stage.replace(first, flow)
   await stage.tell(run.signal('end', 'end'))
   expect(await stage.result(run)).toEqual(['reject', 'approve', 'end'])
-})
-
-test('a `Promise.all` does not replace one that loses after it was made', async () => {
-  const flow = defineWorkflow('w', async (run) => {
-    const over = run.sleep(1)
-    await run.sleep(10)
-    const first = allOf(run.signal('go'))
-    await Promise.race([over, allOf(run.signal('go'))])
-    return first
-  })
-  const run = await stage.run(flow)
-  await stage.world.pass(50)
-  await stage.tell(run.signal('go', 1))
-  expect(await statesOf(run)).toEqual(['completed'])
 })

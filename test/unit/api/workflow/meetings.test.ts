@@ -47,18 +47,6 @@ test('a listener gets its signal although an async function has started it befor
   expect(await stage.result(run)).toBe(true)
 })
 
-test('a signal in a `Promise.all` that has lost its race reaches the fresh history', async () => {
-  const pair = defineWorkflow('w', async (run, round: number) => {
-    const both = await Promise.race([Promise.all([run.signal('a'), run.signal('b')]), run.sleep(100)])
-    return both ?? (round < 3 ? run.continueAsNew(round + 1) : 'nobody')
-  })
-  const run = await stage.run(pair, 0)
-  await stage.tell(run.signal('a', 1))
-  await stage.world.pass(150)
-  await stage.tell(run.signal('b', 2))
-  expect([await stage.result(run), (await run.status())?.unread]).toEqual([[1, 2], {}])
-})
-
 test('a child that has ended in time wins its race, although its parent had no program', async () => {
   const child = defineWorkflow('child', (run) => run.sleep(1000).then(() => 'child'))
   const parent = defineWorkflow('w', (run) =>

@@ -46,14 +46,6 @@ describe('nothing that was confirmed is dropped in silence', () => {
     ['`Promise.race`', (run) => Promise.race(both(run))],
     ['a wait that an async function returns', async (run) => run.signal('legal')],
   ]
-  const reminding = (wait: Code) =>
-    defineWorkflow('w', async (run) => {
-      for (let round = 0; round < 5; round++) {
-        if (await Promise.race([wait(run), run.sleep(100)])) return round
-        await run.step('remind', stage.effect('remind', 100))
-      }
-      return 'expired'
-    })
 
   test.each(WAITS)('%s that has lost `run.race` leaves its signals to the next one', async (_, wait) => {
     const exact = defineWorkflow('w', async (run) => {
@@ -65,13 +57,6 @@ describe('nothing that was confirmed is dropped in silence', () => {
       return 'expired'
     })
     const run = await stage.run(exact)
-    await stage.world.pass(350)
-    for (const name of ['legal', 'finance']) await stage.tell(run.signal(name, true))
-    expect(await stage.result(run)).toBe(2)
-  })
-
-  test('a `Promise.all` that has lost a race leaves its signals to the next one', async () => {
-    const run = await stage.run(reminding((run) => Promise.all(both(run))))
     await stage.world.pass(350)
     for (const name of ['legal', 'finance']) await stage.tell(run.signal(name, true))
     expect(await stage.result(run)).toBe(2)
@@ -90,14 +75,6 @@ describe('nothing that was confirmed is dropped in silence', () => {
     await stage.world.pass(150)
     for (const name of ['legal', 'finance']) await stage.tell(run.signal(name, true))
     expect(await stage.result(run)).toBe('once')
-  })
-
-  test('a `Promise.all` that has lost a race gives back the signals that it has taken', async () => {
-    const run = await stage.run(reminding((run) => Promise.all(both(run))))
-    await stage.tell(run.signal('legal'))
-    await stage.world.pass(450)
-    await stage.tell(run.signal('finance'))
-    expect(await stage.result(run)).toBe(2)
   })
 
   test('a detached start that is refused becomes a dead letter', async () => {

@@ -63,7 +63,7 @@ test('the handler of an update goes on in the next program, and its caller gets 
 
 test('an update that cannot be answered gets a coded error', async () => {
   const mute = defineWorkflow('w', async (run) => {
-    run.handle(add, (more) => run.signal('never', more === 2 ? { timeout: 1 } : {}).then(Number))
+    run.handle(add, (more) => run.scope((own) => own.signal('never', more === 2 ? { timeout: 1 } : {})).then(Number))
     if (await run.signal('end')) await Promise.race([never(), stage.world.sleep(1)]).then(() => run.sleep(1))
   })
   const troupe = stage.open(mute)

@@ -61,7 +61,8 @@ test('a step for new versions only, and a step at the end, fit the stored runs',
 })
 
 test.each([
-  ['throws after the last record', orderWith((run) => code(run).then(() => JSON.parse(''))), /'done'.*the code throws/],
+  ['throws at its end', orderWith((run) => code(run).then(() => Promise.reject(Error()))), /'done'.*the code throws/],
+  ['has a bug at its end', orderWith((run) => code(run).then(() => JSON.parse(''))), /'done'.*pause.*SyntaxError/],
   ['renames a signal', orderWith((run) => code(run, 'paid')), /'waits'.*'confirmed'.*'paid'.*\n.*'done'.*'paid'/],
   ['has a lower version', orderWith((run) => code(run), 1), /has version 2, but the code has only version 1/],
 ])('code that %s does not fit', async (_, changed, failure) => {
@@ -86,4 +87,26 @@ test('a text that is cut, damaged or only a path is refused, and so is an empty 
   for (const source of sources)
     await expect(replayRuns(source as string, [order])).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   await expect(replayRuns(saved, [])).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+})
+
+test.each([
+  ['alone', false],
+  ['although a step in `finally` comes first', true],
+])('a bug of the new code is named %s', async (_, settles) => {
+  const faulty = orderWith(async (run) => {
+    try {
+      await step(run, 'reserve')
+      await step(run, 'charge')
+      JSON.parse('null').tone()
+    } finally {
+      if (settles) await step(run, 'settle')
+    }
+  })
+  const { failure = '' } = await replayRuns(saved, [faulty])
+  expect(failure.split('\n')).toEqual(Array(2).fill(expect.stringMatching(/TypeError: .*'tone'/)))
+})
+
+test('a renamed step is not taken for a bug, although the code uses its result', async () => {
+  const renamed = orderWith(async (run) => (await step(run, 'hold')).text.length)
+  expect((await replayRuns(saved, [renamed])).failure).not.toContain('throws')
 })

@@ -58,7 +58,7 @@ export function timelineText(events: readonly RunEvent[], isFull: boolean): Prom
 function detailOf({ type, kind, value, valueBytes, error, losers }: RunEvent): unknown {
   if (losers !== undefined) return `won against ${losers.join(', ') || 'no other member'}`
   if (error !== undefined) return errorText(error)
-  if (valueBytes !== undefined) return `(a result of ${size(valueBytes)})`
+  if (valueBytes !== undefined) return `(${type === 'start' ? 'an input' : 'a result'} of ${size(valueBytes)})`
   if (type === 'fork') return `of run '${show(value)}'`
   // Only a timeout gives these waits an event of their own.
   return kind === 'until' || kind === 'signal' ? 'timed out' : value

@@ -142,7 +142,6 @@ export class Execution {
     return {
       listen: (promise) => promise,
       keep: (promise) => void this.#kept.add(promise),
-      adopt: (promise) => promise,
       derive: (_, chain) => chain,
       combine,
       now: () => time.wallTime(),

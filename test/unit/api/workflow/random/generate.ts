@@ -16,7 +16,7 @@ import {
 } from './program.ts'
 
 /** The version whose calls a program may use. */
-export type Dialect = '0.3.0' | '0.4.0' | 'today'
+export type Dialect = '0.3.0' | '0.4.0' | '0.5.0' | 'today'
 
 /** Where a piece of code is. */
 interface Place {
@@ -39,8 +39,10 @@ class Generator {
   readonly #random: SeededRandom
   readonly #dialect: Dialect
   readonly #names: readonly string[]
-  /** The names that most `Promise.all` of this program ask for, so that one replaces another. */
+  /** The names that most `Promise.all` of this program ask for, so that they compete. */
   readonly #approvers: readonly string[]
+  /** The share of the waits that have a scope of their own. Without scopes, most programs of today pause early. */
+  readonly #scoped: number
   #ids = 0
   #slot = FIRST_SLOT
 
@@ -49,6 +51,7 @@ class Generator {
     this.#dialect = dialect
     this.#names = NAMES.slice(0, this.#between(2, 3))
     this.#approvers = this.#chance(0.7) ? this.#names : this.#some(1, 3, () => this.#name())
+    this.#scoped = dialect === 'today' ? pick(this.#random, [0, 0, 0.6, 0.9, 1]) : 0
   }
 
   program(): Program {
@@ -61,7 +64,7 @@ class Generator {
       const name = this.#name()
       return { kind: 'signal', at, name, value: `${name}${count}` }
     })
-    const program: Program = { body, happenings }
+    const program: Program = { body, happenings, readsInScope: this.#scoped > 0 }
     if (this.#dialect !== 'today') this.#addLifetime(program, moment)
     else if (this.#chance(0.4))
       for (const at of new Set(this.#some(1, 3, moment))) happenings.push({ kind: 'move', at: at + MOVE_SLOT })
@@ -165,13 +168,13 @@ class Generator {
       [nests, () => this.#approvals(place)],
       [2 * nests, () => this.#helper(inner)],
       [this.#mayRace(place) ? 4 * nests : 0, () => this.#race(inner)],
-      [this.#dialect === '0.4.0' ? nests : 0, () => this.#scope(inner)],
+      [this.#dialect === '0.4.0' || this.#dialect === '0.5.0' ? nests : 0, () => this.#scope(inner)],
     )
   }
 
   /** In a cancelled function, the manual does not say whether an inner `run.race` or another call rejects first. */
   #mayRace(place: Place): boolean {
-    return this.#dialect === 'today' && !place.isCombined
+    return (this.#dialect === 'today' || this.#dialect === '0.5.0') && !place.isCombined
   }
 
   #combination(place: Place): Expression {
@@ -242,9 +245,10 @@ class Generator {
   }
 
   #signal(name = this.#name()): Expression {
-    if (this.#chance(0.55)) return { kind: 'signal', name }
+    const scoped = this.#scoped > 0 && this.#chance(this.#scoped) && { scoped: true as const }
+    if (this.#chance(0.55)) return { kind: 'signal', name, ...scoped }
     const otherwise = this.#dialect !== '0.3.0' && this.#chance(0.4) && { otherwise: true as const }
-    return { kind: 'signal', name, timeout: this.#timeout(), ...otherwise }
+    return { kind: 'signal', name, timeout: this.#timeout(), ...otherwise, ...scoped }
   }
 
   #sleep(least = this.#chance(0.1) ? 0 : 1): Expression {
@@ -270,7 +274,7 @@ class Generator {
   }
 
   #timeout(): number {
-    const least = this.#dialect === 'today' ? -1 : this.#dialect === '0.4.0' ? 0 : 1
+    const least = this.#dialect === '0.3.0' ? 1 : this.#dialect === '0.4.0' ? 0 : -1
     return this.#between(this.#chance(0.3) ? least : 1, 4) * PERIOD
   }
 

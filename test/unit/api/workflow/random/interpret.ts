@@ -32,7 +32,7 @@ export interface StepOptions {
   maxAttempts: number
   retry: () => number
   uncancellable: boolean
-  undo?: () => Promise<void>
+  undo?: (result?: unknown, context?: { signal: AbortSignal }) => Promise<void>
 }
 
 /** The services that the code needs besides `run`. They tell the model how the code uses each promise. */
@@ -46,8 +46,6 @@ export interface Host {
   keep(promise: Promise<unknown>): void
   /** Returns the chain, which the code has made from the promise. */
   derive(promise: Promise<unknown>, chain: Promise<unknown>): Promise<unknown>
-  /** Returns the promise of a function. The list gets the promise that the function returns. */
-  adopt(promise: Promise<unknown>, returned: readonly Promise<unknown>[]): Promise<unknown>
   combine(method: Combinator, members: readonly Promise<unknown>[]): Promise<unknown>
   /** The clock of steps. Like `run.now()`, it is a multiple of the period when the run starts. */
   now(): number
@@ -87,7 +85,7 @@ export class Interpreter {
   }
 
   /** Executes the statements, and then reads the signals that are left. */
-  async execute(run: Run, { body, ending, handler }: Program): Promise<void> {
+  async execute(run: Run, { body, ending, handler, readsInScope }: Program): Promise<void> {
     const context = { run, lines: this.trace.lines, variables: new Map() }
     if (handler !== undefined)
       run.handle(this.#host.update, () => this.#function([{ kind: 'await', site: 0, of: handler }], context).then(show))
@@ -97,22 +95,21 @@ export class Interpreter {
     if (ending === 'continueAsNew') return
     for (const name of NAMES)
       for (;;) {
-        const value = await this.#host.listen(run.signal(name, { timeout: PERIOD })).catch(ignore)
+        const value = await this.#host
+          .listen((readsInScope ? scopeOf(run) : run).signal(name, { timeout: PERIOD }))
+          .catch(ignore)
         if (value === undefined) break
         this.#note(context, 'unread', value)
       }
   }
 
-  async #function(body: readonly Statement[], outer: Context, returned: Promise<unknown>[] = []): Promise<unknown> {
+  async #function(body: readonly Statement[], outer: Context): Promise<unknown> {
     let context = outer
     let last: unknown
     // Loops are unrolled, because another async function would add microtasks.
     for (const statement of unrolled(body)) {
       const promise = this.#evaluate(statement.of, context)
-      if (statement.kind === 'return') {
-        returned.push(promise)
-        return this.#host.listen(promise)
-      }
+      if (statement.kind === 'return') return this.#host.listen(promise)
       if (statement.kind === 'const') {
         if (['chain', 'combine', 'helper', 'race', 'scope'].includes(statement.of.kind)) promise.catch(ignore)
         else this.#host.keep(promise)
@@ -135,8 +132,9 @@ export class Interpreter {
     switch (expression.kind) {
       case 'signal': {
         const { name, timeout, otherwise } = expression
-        if (timeout === undefined) return run.signal(name)
-        return run.signal(name, otherwise ? { timeout, otherwise: 'none' } : { timeout })
+        const own = expression.scoped ? scopeOf(run) : run
+        if (timeout === undefined) return own.signal(name)
+        return own.signal(name, otherwise ? { timeout, otherwise: 'none' } : { timeout })
       }
       case 'sleep':
         return run.sleep(expression.duration)
@@ -154,10 +152,8 @@ export class Interpreter {
         const members = expression.members.map((member) => this.#evaluate(member, context))
         return this.#host.combine(expression.method, members)
       }
-      case 'helper': {
-        const returned: Promise<unknown>[] = []
-        return this.#host.adopt(this.#function(expression.body, context, returned), returned)
-      }
+      case 'helper':
+        return this.#function(expression.body, context)
       case 'race':
         return run.race(
           Object.fromEntries(expression.members.map((each, at) => [`m${at}`, this.#racer(each, context)])),
@@ -171,15 +167,13 @@ export class Interpreter {
   }
 
   #chain({ of, method, site, next }: Chain, context: Context): Promise<unknown> {
-    const returned: Promise<unknown>[] = []
     const callback = (value?: unknown): unknown => {
       this.#note(context, site, value)
-      if (next !== undefined) returned.push(this.#host.listen(this.#evaluate(next, context)))
-      return returned[0] ?? show(value)
+      return next === undefined ? show(value) : this.#host.listen(this.#evaluate(next, context))
     }
     const promise = this.#host.listen(this.#evaluate(of, context))
     const chain = method === 'then' ? promise.then(callback) : promise[method](callback)
-    return this.#host.adopt(this.#host.derive(promise, chain), returned)
+    return this.#host.derive(promise, chain)
   }
 
   #racer({ of, isFunction }: Member, context: Context): Racer {
@@ -202,9 +196,10 @@ export class Interpreter {
       if (step.fails) throw new Error(`${name} failed`)
       return name
     }
-    const undo = async (): Promise<void> => {
+    const undo: StepOptions['undo'] = async (_, context) => {
       await host.sleepUntil(notBefore(host.now(), slot + 1))
-      host.undone(`${host.now() - this.#origin}: ${name}`)
+      // A pause aborts the `undo` that is under way.
+      if (context?.signal.aborted !== true) host.undone(`${host.now() - this.#origin}: ${name}`)
     }
     const options = {
       maxAttempts: step.retries ? 2 : 1,
@@ -217,6 +212,13 @@ export class Interpreter {
   #note({ run, lines }: Context, site: number | string, value: unknown): void {
     lines.push(`${run.now() - this.#origin}: note ${site}: ${show(value)}`)
   }
+}
+
+/** Returns the `run` of a new scope. Its function has no part in the call, and so adds no listener and no microtask. */
+function scopeOf(run: Run): Run {
+  let own = run
+  void run.scope(async (given) => (own = given))
+  return own
 }
 
 /** Adds whole periods to a time until it is not in the past. */

@@ -11,14 +11,12 @@ import type { Combinator, Program } from './program.ts'
 type Occurrence =
   /** A signal has passed a wait over, by rule 1. */
   | 'passedOver'
-  /** A signal was given again, by rule 2. */
-  | 'givenAgain'
   /** `run.race` has put a signal back. */
   | 'putBack'
-  /** A `Promise.all` was asked again, and the calls of `run` do not show rightly whether it had lost. */
-  | 'hidden'
-  /** A signal has gone to a `Promise.all` that a helper has rejected. */
-  | 'swallowed'
+  /** A signal has gone to the older of two waits that both wanted it. */
+  | 'contested'
+  /** The run has paused, by rule 2. */
+  | 'paused'
 
 interface Signal {
   readonly name: string
@@ -28,7 +26,7 @@ interface Signal {
   taker?: Call | undefined
 }
 
-/** A function of `run.race`, or the whole run. */
+/** A function of `run.race`, a `run.scope`, or the whole run. */
 interface Scope {
   readonly parent?: Scope
   isCancelled: boolean
@@ -36,27 +34,13 @@ interface Scope {
 
 /** A call of a combinator, or of `run.race`. */
 interface Group {
-  readonly method: Combinator | 'run.race'
-  readonly activation: number
-  readonly members: readonly Promise<unknown>[]
-  /** The members that have settled while the group was undecided. */
-  readonly seen: Set<Promise<unknown>>
-  promise?: Promise<unknown>
   isDecided: boolean
-  /** The activation in which the group was decided. */
-  lastActivation?: number
-  /** Whether a `Promise.all` has rejected in truth, and as far as Troupe can see. */
-  hasRejected: boolean
-  seemsRejected: boolean
-  /** Whether the group has lost a race in truth, and as far as Troupe can see. */
-  hasLost: boolean
-  seemsLost: boolean
-  isReplaced: boolean
 }
 
 class Call {
   readonly promise: Promise<unknown>
   readonly scope: Scope
+  readonly activation: number
   readonly groups: Group[] = []
   /** The name of the signal, if the call is a wait. */
   name?: string
@@ -67,12 +51,13 @@ class Call {
   isRace = false
   mayUndo = false
   state: 'open' | 'fulfilled' | 'rejected' = 'open'
-  hasListener = false
+  isAwaited = false
   #resolve: (value: unknown) => void = ignore
   #reject: (error: unknown) => void = ignore
 
-  constructor(scope: Scope) {
+  constructor(scope: Scope, activation: number) {
     this.scope = scope
+    this.activation = activation
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
@@ -80,9 +65,13 @@ class Call {
     this.promise.catch(ignore)
   }
 
-  /** Rule 1: a wait takes no signal if all its uses are combinators that are decided or replaced. */
+  get hasListener(): boolean {
+    return this.isAwaited || this.groups.some(({ isDecided }) => !isDecided)
+  }
+
+  /** Rule 1: a wait takes no signal if all its uses are combinators that are decided. */
   get takesSignal(): boolean {
-    return this.hasListener || this.groups.length === 0 || this.groups.some(isWaiting)
+    return this.hasListener || this.groups.length === 0
   }
 
   /** Settles an open call. An error rejects it. */
@@ -99,16 +88,12 @@ export class Model implements Host {
   readonly #signals: Signal[] = []
   /** All calls, the oldest first. */
   readonly #calls = new Map<Promise<unknown>, Call>()
-  readonly #groups: Group[] = []
   /** For each chain, the promise at its beginning. */
   readonly #roots = new Map<Promise<unknown>, Promise<unknown>>()
-  readonly #returned = new Map<Promise<unknown>, readonly Promise<unknown>[]>()
   /** The expired waits in `run.race`, which let the signals pass that came in time. */
   readonly #overdue: { at: number; happen: () => void }[] = []
   readonly #agenda: { at: number; happen: () => void }[] = []
   readonly #undone: string[] = []
-  /** The activations in which the code has made a call. */
-  readonly #busyActivations = new Set<number | undefined>()
   #now = 0
   #activation = 0
 
@@ -123,6 +108,7 @@ export class Model implements Host {
     for (;;) {
       await microtasks()
       if (outcome !== undefined) return outcome
+      if (this.#hasRivals()) return outcomeOf('paused: no result', interpreter.trace, this.#undone)
       this.#activation++
       if (this.#giveSignal()) continue
       const event = this.#agenda.shift()
@@ -134,7 +120,7 @@ export class Model implements Host {
 
   listen(promise: Promise<unknown>): Promise<unknown> {
     const call = this.#calls.get(promise)
-    if (call !== undefined) call.hasListener = true
+    if (call !== undefined) call.isAwaited = true
     return promise
   }
 
@@ -145,28 +131,10 @@ export class Model implements Host {
     return chain
   }
 
-  adopt(promise: Promise<unknown>, returned: readonly Promise<unknown>[]): Promise<unknown> {
-    this.#returned.set(promise, returned)
-    return promise
-  }
-
   combine(method: Combinator, members: readonly Promise<unknown>[]): Promise<unknown> {
-    // Troupe can tell when a race is decided, but follows a `Promise.all` only through its visible members.
-    const followed = method === 'all' ? members.filter((member) => this.#isVisible(member)) : members
-    const group = this.#group(method, followed, (winner) => {
-      if (isRace(group)) this.#markLosers(members.filter((member) => member !== winner))
-    })
-    if (isRace(group)) this.#watchAsTroupe(group)
-    if (method === 'all') this.#replaceLosers(group)
-    group.promise = combine(method, members)
-    this.#returned.set(group.promise, members)
-    if (method === 'all')
-      for (const member of members)
-        member.catch(() => {
-          group.hasRejected = true
-          this.#markLosers(members)
-        })
-    return group.promise
+    // By the manual, only a failed step, wait or child decides a `Promise.all` early.
+    this.#group(method, method === 'all' ? members.filter((member) => this.#isOfCall(member)) : members, ignore)
+    return combine(method, members)
   }
 
   now(): number {
@@ -187,6 +155,16 @@ export class Model implements Host {
     this.#agenda.splice(this.#agenda.findLastIndex((each) => each.at <= at) + 1, 0, { at, happen })
   }
 
+  /** Rule 2: whether this activation has opened a wait while an earlier one of its name and scope has a listener. */
+  #hasRivals(): boolean {
+    const waits = [...this.#calls.values()].filter(({ name }) => name !== undefined)
+    const opened = waits.filter(({ activation }) => activation === this.#activation)
+    const isRival = (older: Call): boolean =>
+      opened.some(({ name, scope }) => name === older.name && scope === older.scope && !opened.includes(older))
+    if (waits.some((wait) => wait.state === 'open' && wait.hasListener && isRival(wait))) this.occurred.add('paused')
+    return this.occurred.has('paused')
+  }
+
   /** Gives the oldest signal that finds a wait to its oldest wait. */
   #giveSignal(): boolean {
     for (const signal of this.#signals.filter(({ taker }) => taker === undefined)) {
@@ -196,9 +174,7 @@ export class Model implements Host {
       signal.taker = taker
       if (signal.taker !== waits[0]) this.occurred.add('passedOver')
       if (signal.taker === undefined) continue
-      const { hasListener, groups } = signal.taker
-      const waiting = groups.filter(isWaiting)
-      if (!hasListener && waiting.length > 0 && waiting.every((all) => all.hasRejected)) this.occurred.add('swallowed')
+      if (waits.filter((wait) => wait.takesSignal).length > 1) this.occurred.add('contested')
       signal.taker.end(signal.value)
       return true
     }
@@ -211,18 +187,17 @@ export class Model implements Host {
     return first >= 0
   }
 
-  #giveBack(call: Call, occurrence: Occurrence): void {
+  #putBack(call: Call): void {
     const signal = this.#signals.find(({ taker }) => taker === call)
     if (signal === undefined) return
     signal.taker = undefined
-    this.occurred.add(occurrence)
+    this.occurred.add('putBack')
   }
 
   #run(scope: Scope): Run {
     const call = (begin: (call: Call) => void): Promise<unknown> => {
-      const made = new Call(scope)
+      const made = new Call(scope, this.#activation)
       this.#calls.set(made.promise, made)
-      this.#busyActivations.add(this.#activation)
       if (isCancelled(scope)) made.end(failure('CANCELLED'))
       else begin(made)
       return made.promise
@@ -252,35 +227,26 @@ export class Model implements Host {
             })
         }),
       race: (members) => call((made) => this.#race(made, members)),
-      scope: lacking,
+      scope: (part) => Object.assign(part(this.#run({ parent: scope, isCancelled: false })), { cancel: lacking }),
       child: lacking,
       handle: lacking,
     }
   }
 
   /** Follows the members until one of them decides the group. */
-  #group(method: Group['method'], members: Group['members'], decided: (by: Promise<unknown>) => void): Group {
-    const flags = {
-      isDecided: false,
-      hasRejected: false,
-      seemsRejected: false,
-      hasLost: false,
-      seemsLost: false,
-      isReplaced: false,
-    }
-    const group: Group = { method, members, activation: this.#activation, seen: new Set(), ...flags }
-    this.#groups.push(group)
+  #group(
+    method: Combinator | 'run.race',
+    members: readonly Promise<unknown>[],
+    decided: (by: Promise<unknown>) => void,
+  ): void {
+    const group: Group = { isDecided: false }
     let left = members.length
     for (const member of members) {
       this.#calls.get(member)?.groups.push(group)
       const settled = (isError: boolean): void => {
-        if (group.isDecided) return
-        group.seen.add(member)
         const goesOn = method === 'allSettled' || method === (isError ? 'any' : 'all')
-        if (--left > 0 && goesOn) return
+        if (group.isDecided || (--left > 0 && goesOn)) return
         group.isDecided = true
-        group.lastActivation = this.#activation
-        group.seemsRejected = isError
         decided(member)
       }
       member.then(
@@ -288,85 +254,15 @@ export class Model implements Host {
         () => settled(true),
       )
     }
-    return group
   }
 
   #rootOf(promise: Promise<unknown>): Promise<unknown> {
     return this.#roots.get(promise) ?? promise
   }
 
-  /** The promises inside a loser have lost too, unless a function awaits them. */
-  #markLosers(losers: readonly Promise<unknown>[]): void {
-    for (const loser of losers) {
-      const group = this.#groups.find(({ promise }) => promise === loser)
-      if (group?.isDecided === true) continue
-      if (group !== undefined) group.hasLost = true
-      const root = this.#roots.get(loser)
-      this.#markLosers([...(this.#returned.get(loser) ?? []), ...(root === undefined ? [] : [root])])
-    }
-  }
-
-  /** A `Promise.all` seems to lose if it is incomplete when a visible member would decide the next race. */
-  #watchAsTroupe(race: Group): void {
-    const rivals = this.#groups.filter((group) => group.method === 'all' && this.#nextRace(group) === race)
-    const decide = (): void => {
-      for (const rival of rivals) if (!rival.isDecided) rival.seemsLost = true
-    }
-    for (const member of race.members.filter((each) => this.#isVisible(each))) {
-      const state = this.#calls.get(member)?.state
-      if (state === 'fulfilled' || (state === 'rejected' && race.method === 'race')) decide()
-      else member.then(decide, race.method === 'race' ? decide : ignore)
-    }
-  }
-
-  /** JavaScript shows Troupe only those members that are calls of `run`, or chains of them. `run.race` is hidden too. */
-  #isVisible(member: Promise<unknown>): boolean {
+  /** Whether a promise is that of a step, wait or child, or a chain of it. */
+  #isOfCall(member: Promise<unknown>): boolean {
     return this.#calls.get(this.#rootOf(member))?.isRace === false
-  }
-
-  /** The scope of the first visible member. */
-  #scopeOf({ members }: Group): Scope | undefined {
-    const first = members.find((member) => this.#isVisible(member))
-    return first && this.#calls.get(this.#rootOf(first))?.scope
-  }
-
-  /** The race that Troupe takes for the one that a `Promise.all` is in. */
-  #nextRace(all: Group): Group | undefined {
-    return this.#groups
-      .slice(this.#groups.indexOf(all))
-      .filter((group) => isRace(group) && group.activation === all.activation)
-      .find((race) => this.#scopeOf(race) === this.#scopeOf(all))
-  }
-
-  #waitsOf(group: Group): Call[] {
-    return group.members.flatMap((member) => this.#calls.get(member) ?? []).filter(({ name }) => name !== undefined)
-  }
-
-  /** Rule 2. */
-  #replaceLosers(next: Group): void {
-    const namesOf = (group: Group): string =>
-      this.#waitsOf(group)
-        .map(({ name }) => String(name))
-        .sort()
-        .join()
-    const names = namesOf(next)
-    if (names === '') return
-    const earlier = this.#groups.filter(
-      (group) => group !== next && group.method === 'all' && !group.isReplaced && namesOf(group) === names,
-    )
-    // If the code goes on when a loser completes, then it seems to have read that loser.
-    const losers = earlier.filter(
-      (all) => all.hasRejected || (all.hasLost && !this.#busyActivations.has(all.lastActivation)),
-    )
-    const isShown = (all: Group): boolean =>
-      all.members.length === this.#returned.get(all.promise as Promise<unknown>)?.length &&
-      (all.hasRejected || all.hasLost) === (all.seemsRejected || all.seemsLost)
-    if (!earlier.every(isShown)) this.occurred.add('hidden')
-    for (const loser of losers) loser.isReplaced = true
-    for (const wait of losers.flatMap((loser) => this.#waitsOf(loser))) {
-      const listens = (group: Group): boolean => !group.isReplaced && (!group.isDecided || group.seen.has(wait.promise))
-      if (!wait.hasListener && !wait.groups.some(listens)) this.#giveBack(wait, 'givenAgain')
-    }
   }
 
   #race(race: Call, members: Record<string, Racer>): void {
@@ -404,7 +300,7 @@ export class Model implements Host {
     )
     for (const call of calls) {
       call.end(failure('CANCELLED'))
-      this.#giveBack(call, 'putBack')
+      this.#putBack(call)
     }
     return calls.filter((call) => call.mayUndo)
   }
@@ -413,14 +309,6 @@ export class Model implements Host {
 /** A running step finishes first, and is undone if it succeeds. */
 async function undoInReverse(steps: readonly Call[]): Promise<void> {
   for (const { step } of steps.toReversed()) await (await step)?.()
-}
-
-function isRace({ method }: Group): boolean {
-  return method === 'race' || method === 'any'
-}
-
-function isWaiting(group: Group): boolean {
-  return !group.isDecided && !group.isReplaced
 }
 
 function isCancelled(scope: Scope | undefined): boolean {

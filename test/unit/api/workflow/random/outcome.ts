@@ -58,6 +58,7 @@ const OPTIONAL = [
   'ending',
   'next',
   'otherwise',
+  'scoped',
   'fails',
   'undo',
   'retries',

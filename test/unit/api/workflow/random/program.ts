@@ -52,7 +52,8 @@ export interface Member {
 
 /** An expression whose value is a promise. */
 export type Expression =
-  | { kind: 'signal'; name: string; timeout?: number; otherwise?: true }
+  /** A wait that is `scoped` has a `run.scope` of its own. */
+  | { kind: 'signal'; name: string; timeout?: number; otherwise?: true; scoped?: true }
   | { kind: 'sleep'; duration: number }
   /** Waits until the trace has this many lines, or else until the timeout. */
   | { kind: 'until'; timeout: number; lines?: number }
@@ -83,6 +84,8 @@ export interface Program {
   body: Statement[]
   /** The code ends in this way after its statements. By default, it waits for the horizon. */
   ending?: 'return' | 'throw' | 'continueAsNew'
+  /** Whether the waits that read the remaining signals have scopes of their own. */
+  readsInScope?: boolean
   /** The update handler returns this expression. */
   handler?: Expression
   /** The `timeout` of the workflow. */
@@ -126,8 +129,9 @@ function print(expression: Expression): string {
   switch (expression.kind) {
     case 'signal': {
       const { name, timeout, otherwise } = expression
-      if (timeout === undefined) return `run.signal('${name}')`
-      return `run.signal('${name}', { timeout: ${timeout}${otherwise ? ", otherwise: 'none'" : ''} })`
+      const run = expression.scoped ? 'scopeOf(run)' : 'run'
+      if (timeout === undefined) return `${run}.signal('${name}')`
+      return `${run}.signal('${name}', { timeout: ${timeout}${otherwise ? ", otherwise: 'none'" : ''} })`
     }
     case 'sleep':
       return `run.sleep(${expression.duration})`

@@ -1,6 +1,7 @@
 /** Random runs that a released version has begun. Its own build is the control. */
 
 import { expect, test } from 'vitest'
+import { RELEASES } from '../../../../../scripts/released/releases.mjs'
 import { IS_CAMPAIGN, sizeOf } from '../../../../campaign.ts'
 import { loadBuild } from './builds.ts'
 import { Execution, TODAY } from './execute.ts'
@@ -9,7 +10,6 @@ import { type Comparison, disagreement } from './outcome.ts'
 import type { Program } from './program.ts'
 
 const RUNS = sizeOf('workflow-versions', 100)
-const COMMITS = { '0.3.0': '1fb6402', '0.4.0': 'dd6cb98' }
 
 type Release = Exclude<Dialect, 'today'>
 
@@ -25,8 +25,9 @@ test.each<[string, [Release, ...Release[]], number]>([
   ['0.3.0 has begun', ['0.3.0'], 0.4],
   ['0.4.0 has begun', ['0.4.0'], 0.4],
   ['0.3.0 has begun and 0.4.0 has continued', ['0.3.0', '0.4.0'], 0.2],
+  ['0.5.0 has begun', ['0.5.0'], 1],
 ])('random runs that %s end as they do without an upgrade', { tags: 'long' }, async (_, releases, share) => {
-  const builds = await Promise.all(releases.map((release) => loadBuild(COMMITS[release])))
+  const builds = await Promise.all(releases.map((release) => loadBuild(RELEASES[release])))
   let upgraded = 0
   let seed = 0
   let isUpgraded = false
