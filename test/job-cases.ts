@@ -63,10 +63,47 @@ const CASES: Readonly<Record<string, Case>> = {
     other.work(handle)
     await other.request('b1', { key: 'b', timeout: '1m' })
     expect(seen).toEqual(['a1', 'b1'])
-    expect(await counts()).toMatchObject({ waiting: 2, delayed: 1, dead: 0 })
-    expect(await all(queue.peek({ state: 'delayed' }))).toMatchObject([
-      { attempts: 0, lastError: { name: 'SlowDown' } },
-    ])
+    expect(await counts()).toMatchObject({ waiting: 3, held: 3, delayed: 0, dead: 0 })
+    const held = await all(queue.peek({ state: 'waiting' }))
+    expect(held.find(({ value }) => value === 'a1')).toMatchObject({ attempts: 0, lastError: { name: 'SlowDown' } })
+  },
+  '`stats` shows a hold of any length with its end, and `resume` delivers the held message first': async (stage) => {
+    const troupe = await stage.program()
+    const key = 'é'.repeat(400)
+    for (const [scope, heldKey] of [['key', key] as const, ['all', ''] as const]) {
+      const queue = troupe.queue(defineQueue<number>(`held-${scope}`, { maxAttempts: 1 }))
+      await queue.sendAll([1, 2], { key })
+      await queue.send(3, { key, delay: '1h' })
+      const seen: number[] = []
+      queue.work(({ value }) => (seen.push(value) === 1 ? Promise.reject(slowDown('900d', { scope })) : undefined))
+      await until(stage, async () => (await queue.stats()).held === 2)
+      const sentAt = (await all(queue.peek()))[0]?.sentAt ?? 0
+      const listed = (await troupe.cluster.queueStats()).find(({ name }) => name === queue.name)
+      for (const stats of [await queue.stats(), await queue.stats({ key }), listed]) {
+        const days = stats?.holds?.map((hold) => [hold.key, Math.round(((hold.until ?? 0) - sentAt) / 86_400_000)])
+        expect([stats?.held, days]).toEqual([2, [[heldKey, 900]]])
+      }
+      expect((await queue.stats({ key: 'other' })).holds?.length).toBe(scope === 'all' ? 1 : undefined)
+      await queue.resume(scope === 'key' ? { key } : {})
+      await until(stage, () => seen.length === 3)
+      expect(seen).toEqual([1, 1, 2])
+      expect(await queue.stats()).not.toHaveProperty('holds')
+    }
+  },
+  'a job emits its successor to its own key, even if the key or the queue is beyond its limit': async (stage) => {
+    const [sender, troupe] = [await stage.program(), await stage.program()]
+    const limits = [{ perKey: { limit: 1 } }, { limit: 2 }, { perKey: { limit: 2 }, overflow: 'drop-oldest' }] as const
+    for (const [at, options] of limits.entries()) {
+      await sender.queue(defineQueue(`pages-${at}`, { perKey: { limit: 2 } })).sendAll([10, 20], { key: 'a' })
+      const pages = defineQueue<number>(`pages-${at}`, options)
+      const seen: number[] = []
+      troupe.queue(pages).work(({ value }, { emit }) => {
+        seen.push(value)
+        if (value % 10 === 0) emit(pages, value + 1, { key: 'a' })
+      })
+      await until(stage, () => seen.length >= 4)
+      expect(seen).toEqual([10, 20, 11, 21])
+    }
   },
   'one of two hooks runs once for each dead letter, whatever killed it': async (stage) => {
     const jobs = defineQueue<string>('causes', {

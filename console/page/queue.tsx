@@ -9,6 +9,7 @@ import { count, counted } from '../number.ts'
 import { type Action, ActionButton } from '../part/action.tsx'
 import { Failed, Missing } from '../part/failure.tsx'
 import { Figures } from '../part/figures.tsx'
+import { Holds } from '../part/holds.tsx'
 import { Latency } from '../part/latency.tsx'
 import { AddButton } from '../part/message-state.tsx'
 import { Messages } from '../part/messages.tsx'
@@ -59,6 +60,7 @@ function Queue({ name, answer }: { readonly name: string; readonly answer: Queue
       <Figures
         figures={[
           ['Waiting', number(({ waiting }) => waiting)],
+          ...(answer?.held === undefined ? [] : [['Of these held', count(answer.held)] as const]),
           ...(isUntold(answer, 'oldestWaitingMs') ? [] : [['Oldest waits', oldest] as const]),
           ['Delayed', number(({ delayed }) => delayed)],
           ['With workers', number(({ leased }) => leased)],
@@ -66,6 +68,7 @@ function Queue({ name, answer }: { readonly name: string; readonly answer: Queue
           ...(hasWorkers ? [['Workers', number(({ workers }) => workers.length)] as const] : []),
         ]}
       />
+      {answer?.holds !== undefined && <Holds queue={name} holds={answer.holds} />}
       {has('queues.messages') && <Messages queue={name} counts={answer} />}
       <div class="pair">
         <SeriesChart title="Messages" lines={depthLines(name)} />

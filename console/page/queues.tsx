@@ -104,8 +104,10 @@ export function isUntold(item: QueueItem | undefined, figure: 'oldestWaitingMs' 
 }
 
 export function QueueState(item: QueueItem): VNode {
-  const { isPaused, consumers, waiting } = item
+  const { isPaused, consumers, waiting, holds } = item
   if (isPaused) return <State tone="warning">paused</State>
+  if (holds?.[0]?.key === '') return <State tone="warning">held</State>
+  if (holds !== undefined && consumers > 0) return <State tone="warning">keys held</State>
   if (isUntold(item, 'consumers')) return <State tone="quiet">open</State>
   if (consumers > 0) return <State tone="good">running</State>
   return waiting > 0 ? <State tone="bad">no workers</State> : <State tone="quiet">idle</State>

@@ -20,6 +20,7 @@ import { ErrorLine } from './error-text.tsx'
 import { Failed, Missing } from './failure.tsx'
 import { Choice, Filter, Menu } from './filter.tsx'
 import { History } from './history.tsx'
+import { PauseKeyButton } from './holds.tsx'
 import {
   Key,
   keyWidth,
@@ -95,6 +96,7 @@ export function Messages({ queue, counts: whole }: MessagesProps): VNode {
             answer={answer}
           />
         )}
+        {state !== 'dead' && key && <PauseKeyButton queue={queue} ofKey={key} />}
         {state !== 'dead' && key !== undefined && <CancelButton queue={queue} ofKey={key} />}
       </Head>
       <Filters state={state} cause={cause} />

@@ -108,6 +108,7 @@ export type {
   NamedQueueStats,
   PeekRange,
   QueueAdmin,
+  QueueHold,
   QueueStats,
   RedriveFilter,
 } from './facet/queue-admin.ts'

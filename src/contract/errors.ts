@@ -1,7 +1,7 @@
 /** The errors and warnings that every driver gives in the same words. */
 
 import { badArgument, invalidArgument } from '../base/argument.ts'
-import { TroupeError } from '../base/error.ts'
+import { type ErrorCode, TroupeError } from '../base/error.ts'
 import { CHILD_RESULT_LIMIT_BYTES, LOCK_SHARES, PAYLOAD_LIMIT_BYTES } from '../base/limit.ts'
 import type { InspectedMessage, OutgoingMessage } from './contract.ts'
 import type { Fence, Revision } from './facet/call.ts'
@@ -127,7 +127,7 @@ export function otherPartitions(topic: string, present: number): TroupeError {
 export function noKeys(driver: string): TroupeError {
   return new TroupeError(
     'UNSUPPORTED',
-    `the driver '${driver}' cannot count or purge the messages of one key: use \`peek({ key })\` and \`remove\`, or Troupe's own engine or PostgreSQL`,
+    `the driver '${driver}' cannot count, pause or purge the messages of one key: use \`peek({ key })\` and \`remove\`, or Troupe's own engine or PostgreSQL`,
   )
 }
 
@@ -228,4 +228,9 @@ export function outsideOnly(what: string): TroupeError {
 export function cannotFind(driver: string): TroupeError {
   const message = `the driver '${driver}' finds no messages by \`deduplicate\`: pass the id from \`send\``
   return new TroupeError('UNSUPPORTED', message)
+}
+
+/** The error of a call that a cluster with older nodes cannot do. */
+export function tooOld(what: string, version: string, code: ErrorCode = 'UNSUPPORTED'): TroupeError {
+  return new TroupeError(code, `a cluster ${what} only once all nodes run version ${version} or later: upgrade them`)
 }

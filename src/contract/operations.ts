@@ -201,6 +201,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       delete: { args: ['name', 'options'] },
       overview: { ...LIST, isOptional: true },
       keyStats: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
+      pauseKey: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
       purgeKey: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
     },
   },

@@ -136,6 +136,7 @@ export type {
   QueueAdmin,
   QueueCounts,
   QueuedMessage,
+  QueueHold,
   QueueLength,
   QueueMeasures,
   QueueOrder,

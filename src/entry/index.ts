@@ -193,8 +193,6 @@ export type {
   ScheduleTime,
   Weekday,
 } from '../api/message/schedule/schedule.ts'
-export type { SlowDownOptions } from '../api/message/slow-down.ts'
-export { slowDown } from '../api/message/slow-down.ts'
 export type {
   DeleteGroupOptions,
   PatternSubscribeOptions,
@@ -346,6 +344,7 @@ export type {
   PartitionStatus,
   Position,
   Published,
+  QueueHold,
   QueueOrder,
   QueueRules,
   QueueStats,
@@ -382,6 +381,8 @@ export type {
 } from '../contract/model/moves.ts'
 export type { ThreadContext, ThreadHandler } from '../platform/handler/in-thread.ts'
 export { inThread } from '../platform/handler/in-thread.ts'
+export type { SlowDownOptions } from '../platform/handler/slow-down.ts'
+export { slowDown } from '../platform/handler/slow-down.ts'
 export { nextFirings } from '../platform/next-firings.ts'
 export type { Opened, OpenHooks } from '../platform/open.ts'
 export type { SignalOptions } from '../platform/signals.ts'

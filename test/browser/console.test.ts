@@ -235,6 +235,19 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     expect(await focused(page)).toBe('Resume')
   })
 
+  test('the console pauses a key, lists its hold, and ends it', async () => {
+    await go(page, 'queue?queue=tenant-1&key=ann')
+    for (const name of ['Pause this key', 'Resume']) {
+      await page.getByRole('button', { name }).click()
+      await page.getByRole('dialog').getByRole('button', { name }).click()
+      await (name === 'Resume'
+        ? page.getByText('when resumed').waitFor({ state: 'detached' })
+        : seen(page, 'when resumed'))
+      await page.keyboard.press('Escape')
+    }
+    expect(await client.queue(defineQueue('tenant-1')).stats()).not.toHaveProperty('holds')
+  })
+
   test('the console renders only the visible rows of a long list, and an update leaves the focus where it is', async () => {
     await go(page, 'queues?sort=queue')
     await seen(page, '151 queues')

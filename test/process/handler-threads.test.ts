@@ -51,7 +51,7 @@ test('a handler in a thread slows its queue down, and loses no attempt', async (
   const code = `import { slowDown } from '${troupe}'; export default () => { throw slowDown('1h', { cause: () => {} }) }`
   await queue.sendAll([1, 2])
   queue.work(inThread(moduleOf(code)))
-  await expect.poll(() => queue.stats(), LONG_TIMEOUT).toMatchObject({ waiting: 1, delayed: 1, dead: 0 })
+  await expect.poll(() => queue.stats(), LONG_TIMEOUT).toMatchObject({ waiting: 2, held: 2, dead: 0 })
 })
 
 test('handlers compute at the same time, report progress meanwhile, and leave their threads to later ones', async () => {

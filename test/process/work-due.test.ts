@@ -54,15 +54,17 @@ test('a call on a data directory handles what has become due since the call befo
   expect(await troupe.workflows.summary(LONG)).toMatchObject([{ runs: { completed: 1 } }])
 })
 
-test('on a node, a job that a call aborts at its end loses no attempt', async () => {
+test('on a node, a job that begins late in a call, and is aborted at its end, loses no attempt', async () => {
   const options = { dataDir: directory() }
   await workDue(options, (troupe) => troupe.queue(jobs).send(1, LONG), LONG)
   const attempts: number[] = []
-  const stuck = (troupe: Troupe): unknown =>
+  const stuck = async (troupe: Troupe, timeout: number): Promise<void> => {
+    await sleep(timeout / 5)
     troupe.queue(jobs).work((_, { attempt, signal }) => sleep(600_000, attempts.push(attempt), { signal }))
+  }
   // On a busy machine, a short call may end before its handler begins.
   for (let timeout = 2000; attempts.length === 0; timeout *= 2)
-    await workDue(options, stuck, { timeout }).catch((error: unknown) => {
+    await workDue(options, (troupe) => stuck(troupe, timeout), { timeout }).catch((error: unknown) => {
       if (!isTroupeError(error, 'TIMEOUT')) throw error
     })
   await workDue(options, (troupe) => troupe.queue(jobs).work((_, { attempt }) => void attempts.push(attempt)), LONG)

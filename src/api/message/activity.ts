@@ -1,5 +1,7 @@
 /** Counts the work of a program, for `troupe.idle` and `workDue`. */
 
+import type { Millis } from '../../base/time.ts'
+
 /** The work that a program has done. */
 export interface WorkCounts {
   /** The messages of queues that handlers have finished, including those of schedules. */
@@ -22,10 +24,17 @@ export class Activity {
   starting = 0
   /** Ends the names of this program's workers. Only a call of `workDue` has one, to tell its work from that of others. */
   readonly suffix: string
+  /** Set by `workDue`: an attempt that begins by `early` has had nearly the whole call, and fails at `end`. */
+  limit: { readonly early: Millis; readonly end: Millis } | undefined
   readonly #touched = new Set<string>()
 
   constructor(suffix: string) {
     this.suffix = suffix
+  }
+
+  /** The time limit that a call of `workDue` sets for an attempt that begins now; Infinity for none. */
+  timeLeft(now: Millis): Millis {
+    return this.limit !== undefined && now <= this.limit.early ? this.limit.end - now : Number.POSITIVE_INFINITY
   }
 
   /** Notes that this program has woken or loaded a run. */
@@ -38,3 +47,6 @@ export class Activity {
     return this.suffix === '' || this.#touched.has(`${workflow} ${id}`)
   }
 }
+
+/** Describes an attempt that has reached the limit of `timeLeft`. */
+export const OUTLASTED = 'did not finish within a whole call of `workDue`: raise its `timeout`, or divide the work'

@@ -26,8 +26,9 @@ export type HandledWork = { readonly name: string } & (
 )
 
 /**
- * A function around each handler, step and call of an entity. `next` does the work, and rejects if that throws. The
- * work keeps its result or error, whatever the function returns. If the function throws, the work has failed.
+ * A function around each handler, step and call of an entity. `next` does the work, and rejects if that throws or
+ * times out. The work keeps its result or error, whatever the function returns. If the function throws, the work has
+ * failed. If an attempt fails later, as in its commit, the function is called again, and `next` only rejects.
  *
  * @example
  * await open({ around: (work, next) => tenants.run(work.name, next) })
@@ -58,6 +59,11 @@ export async function surround(around: Around, work: HandledWork, code: () => un
   }
   if (outcome === undefined) throw misuse(work, 'not at all')
   return outcome
+}
+
+/** Shows `around` the error of an attempt that has failed outside of it. */
+export function showFailure(around: Around | undefined, work: HandledWork | undefined, error: unknown): void {
+  if (around !== undefined && work !== undefined) surround(around, work, () => Promise.reject(error)).catch(() => {})
 }
 
 function misuse({ kind, name }: HandledWork, how: string): Error {

@@ -8,7 +8,7 @@ import { atDeadline } from '../../call/deadlines.ts'
 import { gather } from '../../call/gather.ts'
 import { orAborted, pause } from '../../call/pause.ts'
 import { isTransient } from '../../call/retry.ts'
-import type { CallOptions, InspectedMessage, NamedQueue, ScheduleStatus } from '../../contract/contract.ts'
+import type { CallOptions, InspectedMessage, NamedQueue, QueueStats, ScheduleStatus } from '../../contract/contract.ts'
 import { FIRING_HEADER } from '../../contract/model/rules.ts'
 import { within } from '../data/waiting.ts'
 import type { Activity, WorkCounts } from '../message/activity.ts'
@@ -59,7 +59,10 @@ export class DueWork {
     const { clock, problems } = this.#parts
     const deadline = clock.now() + timeout
     const lastStart = deadline - Math.min(timeout / 5, DEFAULT_DRAIN_MS)
-    const lastEnd = deadline - Math.min(timeout / 10, CLOSE_MS)
+    const closeMs = Math.min(timeout / 20, CLOSE_MS)
+    const lastEnd = deadline - closeMs
+    // The failure of an attempt must be stored before the Troupe closes.
+    this.#ports.activity.limit = { early: deadline - 0.9 * timeout, end: lastEnd - closeMs }
     let isOpen = false
     let isDone = false
     try {
@@ -142,9 +145,10 @@ export class DueWork {
     const runs = await this.#ports.dueRuns(options)
     if (runs !== undefined) return runs
     const lookAt = async (queue: NamedQueue): Promise<string | undefined> => {
-      const waiting = await this.#dueMessages(queue.name, options)
+      const stats = await driver.queueAdmin.stats(queue.name, options)
+      const waiting = this.#dueMessages(stats)
       if (waiting === 0) return undefined
-      if (isStalled && waiting === (await this.#behindRetries(queue, schedules, options))) return undefined
+      if (isStalled && waiting === (await this.#behindRetries(queue, stats, schedules, options))) return undefined
       return `queue '${queue.name}' has messages that are due`
     }
     return (await Promise.all([...queues.values()].map(lookAt))).find((found) => found !== undefined)
@@ -161,17 +165,17 @@ export class DueWork {
   }
 
   /** A leased message may be on its way to this program. A call of `workDue` leaves out those of other programs. */
-  async #dueMessages(queue: string, options: CallOptions): Promise<number> {
+  #dueMessages({ waiting, held = 0, leased, isPaused, consumers, unknown }: QueueStats): number {
     const { suffix } = this.#ports.activity
-    const { waiting, leased, isPaused, consumers, unknown } = await this.#parts.driver.queueAdmin.stats(queue, options)
     const isOwn = consumers.some(({ consumer, unsettled }) => unsettled > 0 && consumer.endsWith(suffix))
     const mayBeOwn = isOwn || suffix === '' || unknown?.includes('consumers') === true
-    return (isPaused ? 0 : waiting) + (mayBeOwn ? leased : 0)
+    return (isPaused ? 0 : waiting - held) + (mayBeOwn ? leased : 0)
   }
 
   /** Counts the waiting messages that cannot be delivered before an earlier one of their key has had its next attempt. */
   async #behindRetries(
     { name, rules }: NamedQueue,
+    { holds = [] }: QueueStats,
     schedules: readonly ScheduleStatus[],
     options: CallOptions,
   ): Promise<number> {
@@ -187,7 +191,9 @@ export class DueWork {
     const retried = (await peek('delayed', MOST_PEEKED)).filter(holdsKey)
     const isBehind = ({ key, sentAt }: InspectedMessage): boolean =>
       key !== '' && retried.some((earlier) => earlier.key === key && earlier.sentAt <= sentAt)
-    return isBehind(first) ? (await peek('waiting', MOST_PEEKED)).filter(isBehind).length : 0
+    const isHeld = ({ key }: InspectedMessage): boolean => holds.some((hold) => hold.key === key)
+    if (!isBehind(first) && !isHeld(first)) return 0
+    return (await peek('waiting', MOST_PEEKED)).filter((each) => isBehind(each) && !isHeld(each)).length
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { badArgument } from '../../base/argument.ts'
 import { PARENT_HEADER } from '../../base/binary/headers.ts'
-import type { ConsumerStatus, InspectedMessage, OutgoingMessage } from '../contract.ts'
+import type { ConsumerStatus, Effect, InspectedMessage, OutgoingMessage } from '../contract.ts'
 
 const MESSAGE_ID = /^(\d{1,5})\.(\d{1,16})$/
 const LOW = 100_000_000
@@ -93,4 +93,12 @@ export function mergeConsumers(all: readonly ConsumerStatus[]): readonly Consume
     })
   }
   return [...byName.values()]
+}
+
+/** Marks the first message that a commit sends to the queue and key of its own message: see `isSuccessor`. */
+export function withSuccessor(effects: readonly Effect[], queue: string, key: string): readonly Effect[] {
+  const at = effects.findIndex((each) => each.type === 'send' && each.queue.name === queue && each.message.key === key)
+  const found = effects[at]
+  if (found?.type !== 'send') return effects
+  return effects.with(at, { ...found, message: { ...found.message, isSuccessor: true } })
 }

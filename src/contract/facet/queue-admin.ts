@@ -5,9 +5,17 @@ import type { ConsumerStatus } from '../model/status.ts'
 import type { CallOptions } from './call.ts'
 import type { DeathReason, NamedQueue } from './queue.ts'
 
+/** A key, or a whole queue, that delivers nothing because of `slowDown` or `pause({ key })`. */
+export interface QueueHold {
+  /** The key; `''` for the whole queue. */
+  readonly key: string
+  /** When the hold ends. Missing if the key is paused. */
+  readonly until?: WallMillis
+}
+
 /** The state of a queue, added up over its shards. */
 export interface QueueStats {
-  /** The number of messages that could be delivered now. */
+  /** The number of messages that are due, and that no worker has. */
   readonly waiting: number
   /** The number of messages that are not due yet, including those that wait for their next attempt. */
   readonly delayed: number
@@ -17,6 +25,10 @@ export interface QueueStats {
   readonly dead: number
   /** Whether deliveries are stopped by `pause`. */
   readonly isPaused: boolean
+  /** The holds, by their keys: at most 1,000, and in a list of queues perhaps only 10. Missing if there are none. */
+  readonly holds?: readonly QueueHold[]
+  /** How many of the waiting messages are held. Missing if there are no holds. */
+  readonly held?: number
   /** The longest time that a waiting message has been due; 0 if none waits. */
   readonly oldestWaitingMs: Millis
   /** The workers and receivers of the queue. */
@@ -44,8 +56,10 @@ export interface QueueAdmin {
    * one queue after the other.
    */
   overview?(options: CallOptions): Promise<readonly NamedQueueStats[]>
-  /** Stops or resumes the deliveries of a queue. Sending still works. */
+  /** Stops or resumes the deliveries of a queue. Sending still works. Resuming ends the hold of the whole queue. */
   pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void>
+  /** Like `pause`, for one key, whose hold ends when it is resumed. An engine may omit this method. */
+  pauseKey?(queue: string, key: string, isPaused: boolean, options: CallOptions): Promise<void>
   /**
    * Removes messages from a queue, and resolves with the number of removed messages. `'waiting'` means all messages
    * that are not dead letters.

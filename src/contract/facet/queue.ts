@@ -58,6 +58,8 @@ export interface OutgoingMessage {
   readonly deduplication:
     | { readonly id: string; readonly mode: DeduplicationMode; readonly window: Millis; readonly maxDelay?: Millis }
     | undefined
+  /** Whether the message takes the place of the one whose commit sends it, and so needs no room. Only drivers set this. */
+  readonly isSuccessor?: boolean
 }
 
 /** The result of sending a message. */
@@ -143,9 +145,9 @@ export interface Delivery {
    */
   postpone?(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void>
   /**
-   * Like `postpone`, and for this time no consumer gets another message of the key. With the scope `'all'`, or if the
-   * message has no key, that applies to the whole queue. A hold never shortens an earlier one. Rejects with `UNSUPPORTED`
-   * until all nodes can do this. An engine may omit this method.
+   * Like `postpone` without a delay, but for `duration` no consumer gets a message of the key. With the scope `'all'`,
+   * or if the message has no key, that applies to the whole queue. A hold never shortens an earlier one. Rejects with
+   * `UNSUPPORTED` until all nodes can do this. An engine may omit this method.
    */
   hold?(duration: Millis, scope: 'key' | 'all', error: Uint8Array, options: CallOptions): Promise<void>
   /** Makes the lease end this many milliseconds from now. */

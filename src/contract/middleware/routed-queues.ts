@@ -13,7 +13,7 @@ import { type Facet, failWith, invoke, type Method, subjectOf } from './wrap.ts'
 
 type RoutedFacet = 'queueAdmin' | 'messages' | 'flows'
 
-const BY_KEY: readonly string[] = ['keyStats', 'purgeKey']
+const BY_KEY: readonly string[] = ['keyStats', 'pauseKey', 'purgeKey']
 
 export interface QueueRoutes {
   /** The engines that have queues of the program. */

@@ -140,6 +140,18 @@ export const KEY_CASES: readonly Case[] = casesOf({
     await consumer.return?.()
     await scene.checkDrained(['a1', 'a2'], 'messages', 400)
   },
+  async '`pauseKey` stops one key until that key is resumed'(context) {
+    const scene = keyed(context)
+    context.needs('queueAdmin.pauseKey')
+    const { queueAdmin } = scene.driver
+    await queueAdmin.pauseKey(scene.name, 'a', true, {})
+    await send(scene, 'a1 b1')
+    await queueAdmin.pause(scene.name, false, {})
+    await scene.checkDrained(['b1'], 'messages')
+    checkEqual((await queueAdmin.keyStats(scene.name, 'a', {})).holds, [{ key: 'a' }], 'holds')
+    await queueAdmin.pauseKey(scene.name, 'a', false, {})
+    await scene.checkDrained(['a1'], 'messages')
+  },
 })
 
 function hold(scene: QueueScene, message: Delivery | undefined, duration: Millis, scope: 'key' | 'all'): Promise<void> {

@@ -12,7 +12,7 @@ import type {
   Effect,
   QueueRules,
 } from '../../contract/contract.ts'
-import { lossesOf } from '../../contract/convention/message.ts'
+import { lossesOf, withSuccessor } from '../../contract/convention/message.ts'
 import { staleDelivery } from '../../contract/errors.ts'
 import type { MemoryMessage } from './message.ts'
 
@@ -86,6 +86,7 @@ export class MemoryConsumer implements AsyncIterator<Delivered, undefined> {
 
 export interface DeliveryOwner {
   readonly now: () => Millis
+  readonly name: string
   readonly rules: Pick<QueueRules, 'leaseMs' | 'attemptMs'>
   settle(options: CallOptions, delivery: MemoryDelivery, act: () => void, effects?: readonly Effect[]): Promise<void>
   startLease(delivery: MemoryDelivery, leaseMs: Millis): Timer
@@ -182,7 +183,7 @@ export class MemoryDelivery implements Delivered {
   hold(duration: Millis, scope: 'key' | 'all', error: Uint8Array, options: CallOptions): Promise<void> {
     return this.#owner.settle(options, this, () => {
       this.#owner.hold(scope === 'key' ? this.key : '', duration)
-      this.#owner.postpone(this.message, duration, error)
+      this.#owner.postpone(this.message, 0, error)
     })
   }
 
@@ -203,7 +204,8 @@ export class MemoryDelivery implements Delivered {
     this.message.progress = value.slice()
   }
 
-  async commit(effects: readonly Effect[], options: CallOptions): Promise<void> {
+  async commit(given: readonly Effect[], options: CallOptions): Promise<void> {
+    const effects = withSuccessor(given, this.#owner.name, this.key)
     options.signal?.throwIfAborted()
     this.#checkLease()
     this.#owner.check(effects)

@@ -33,7 +33,7 @@ export class MemoryOrder {
   readonly #lanes = new Map<string, Lane>()
   /** Lanes with a message to deliver, by the priority of their first message. A lane goes to the end after its turn. */
   readonly #ready: Set<Lane>[] = Array.from({ length: PRIORITIES }, () => new Set())
-  readonly #rates: RateLimits
+  readonly rates: RateLimits
   #held = 0
   #deliveries = 0
   #lastRank = 0
@@ -41,13 +41,13 @@ export class MemoryOrder {
   opensAt: Millis = Number.POSITIVE_INFINITY
 
   constructor(rules: QueueRules) {
-    this.#rates = new RateLimits(rules, 1)
+    this.rates = new RateLimits(rules, 1)
     this.#rules = rules
   }
 
   configure(rules: QueueRules, now: Millis): void {
     this.#rules = rules
-    this.#rates.rules = rules
+    this.rates.rules = rules
     for (const lane of this.#lanes.values()) this.#refreshLane(lane, now)
   }
 
@@ -75,21 +75,15 @@ export class MemoryOrder {
     this.refresh(message, now)
   }
 
-  /** Lets a key, or with `''` the queue, deliver nothing for a time. */
-  hold(key: string, now: Millis, duration: Millis): void {
-    this.#rates.holds.advance(now)
-    this.#rates.hold(key, now + duration)
-  }
-
   take(now: Millis): MemoryMessage | undefined {
     this.opensAt = Number.POSITIVE_INFINITY
     if (this.#held >= this.#rules.concurrency) return undefined
-    const open = this.#rates.opensAt('', now)
+    const open = this.rates.opensAt('', now)
     if (open > now && this.#ready.some((lanes) => lanes.size > 0)) this.opensAt = open
     if (open > now) return undefined
     const message = this.#next(now)
     if (message === undefined) return undefined
-    message.count = this.#rates.admit(message.key)
+    message.count = this.rates.admit(message.key)
     this.#deliveries += 1
     this.#held += 1
     return message
@@ -139,7 +133,7 @@ export class MemoryOrder {
   #takeFrom(lane: Lane, now: Millis): MemoryMessage | undefined {
     const message = lane.messages[0]
     if (message === undefined) return undefined
-    const open = message.key === '' ? now : this.#rates.opensAt(message.key, now)
+    const open = message.key === '' ? now : this.rates.opensAt(message.key, now)
     if (open > now) this.opensAt = Math.min(this.opensAt, open)
     if (open > now) return undefined
     lane.messages.shift()

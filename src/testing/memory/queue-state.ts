@@ -15,6 +15,7 @@ import type {
   Sent,
 } from '../../contract/contract.ts'
 import { backoffOf, maxAttemptsOf } from '../../contract/convention/attempts.ts'
+import { heldStats, PAUSE_MS } from '../../contract/convention/hold.ts'
 import { lossRecord, mergeConsumers, PRIME_LOSSES } from '../../contract/convention/message.ts'
 import { keptFor, keptRules } from '../../contract/convention/retention.ts'
 import { movedBeyondTtl, staleDelivery } from '../../contract/errors.ts'
@@ -49,6 +50,7 @@ export interface QueueParts extends TimePorts {
 }
 
 export class MemoryQueueState implements DeliveryOwner {
+  readonly name: string
   /** The messages that are neither settled nor dead, by their numbers. */
   readonly live: Map<number, MemoryMessage> = new Map()
   readonly dead: Map<number, MemoryMessage> = new Map()
@@ -71,6 +73,7 @@ export class MemoryQueueState implements DeliveryOwner {
   #opening: Timer | undefined
 
   constructor(parts: QueueParts, rules: QueueRules) {
+    this.name = parts.name
     this.#parts = parts
     this.#rules = rules
     this.#order = new MemoryOrder(rules)
@@ -99,7 +102,7 @@ export class MemoryQueueState implements DeliveryOwner {
   }
 
   hasRoomFor(message: OutgoingMessage): boolean {
-    return this.hasRoom(message.key) || this.deduplication.absorbs(message)
+    return message.isSuccessor === true || this.hasRoom(message.key) || this.deduplication.absorbs(message)
   }
 
   shardOf(message: OutgoingMessage): number {
@@ -157,7 +160,7 @@ export class MemoryQueueState implements DeliveryOwner {
     const earlier = this.deduplication.find(message)
     const standing = earlier === undefined ? undefined : this.#meet(earlier, message)
     if (standing === undefined && !this.hasRoom(message.key) && beside === undefined) return undefined
-    if (standing === undefined) this.#makeRoom(message.key)
+    if (standing === undefined && message.isSuccessor !== true) this.#makeRoom(message.key)
     const number = standing ?? this.#add(this.#incoming(message, beside)).number
     if (standing === undefined) this.#openWindow(message, number)
     if (beside === undefined) this.dispatch()
@@ -184,8 +187,10 @@ export class MemoryQueueState implements DeliveryOwner {
     this.waiters.wakeAll()
   }
 
-  pause(isPaused: boolean): void {
-    this.#isPaused = isPaused
+  pause(isPaused: boolean, key = ''): void {
+    if (key === '') this.#isPaused = isPaused
+    else if (isPaused) this.hold(key, PAUSE_MS)
+    if (!isPaused) this.#order.rates.endHold(key)
     this.dispatch()
   }
 
@@ -238,7 +243,8 @@ export class MemoryQueueState implements DeliveryOwner {
   }
 
   hold(key: string, duration: Millis): void {
-    this.#order.hold(key, this.now(), duration)
+    this.#order.rates.holds.advance(this.now())
+    this.#order.rates.hold(key, this.now() + duration)
   }
 
   #delay(message: MemoryMessage, delay: Millis): void {
@@ -359,6 +365,10 @@ export class MemoryQueueState implements DeliveryOwner {
     const messages = ofKey(this.live, key)
     const waiting = messages.filter(({ state }) => state === 'waiting')
     const now = this.now()
+    const { holds } = this.#order.rates
+    const ends = [...holds.buckets()]
+      .filter(([name, until]) => until > now && (name === '' || name === (key ?? name)))
+      .map(([name, until]) => [name, this.#parts.clock.wallTime() + until - now] as const)
     return {
       waiting: waiting.length,
       delayed: messages.filter(({ state }) => state === 'delayed').length,
@@ -366,6 +376,7 @@ export class MemoryQueueState implements DeliveryOwner {
       dead: ofKey(this.dead, key).length,
       oldestWaitingMs: waiting.reduce((longest, { dueAt }) => Math.max(longest, now - dueAt), 0),
       isPaused: this.#isPaused,
+      ...heldStats(ends, waiting.length, waiting.filter((each) => holds.untilOf(each.key) > now).length),
       consumers: mergeConsumers(this.consumers.map((consumer) => consumer.status())),
     }
   }

@@ -287,6 +287,10 @@ export class MemoryQueues implements Queues, QueueAdmin, Messages, Flows, Schedu
     return this.#calls.answer(options, () => this.#known(name).pause(isPaused))
   }
 
+  pauseKey(name: string, key: string, isPaused: boolean, options: CallOptions): Promise<void> {
+    return this.#calls.answer(options, () => this.#known(name).pause(isPaused, key))
+  }
+
   purge(name: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
     return this.#calls.answer(options, () => this.#holdingNews(() => this.#named(name).purge(what)))
   }

@@ -12,6 +12,7 @@ import {
   choice,
   type Field,
   type FieldsOf,
+  filled,
   optionalChoice,
   optionalInteger,
   optionalText,
@@ -83,8 +84,16 @@ export const REMOVE_MESSAGE: Method<Queue, 'remove', Named> = {
   call: (queue, { id, deduplicate, ...options }) => queue.remove(messageName({ id, deduplicate }), options),
 }
 
-export const PAUSE_QUEUE: Method<Queue, 'pause'> = method('pause', 'stop deliveries until the queue is resumed')
-export const RESUME_QUEUE: Method<Queue, 'resume'> = method('resume', 'deliver messages again')
+export const PAUSE_QUEUE: Method<Queue, 'pause', { readonly key?: string }> = {
+  summary: 'stop deliveries until the queue or key is resumed',
+  fields: { key: filled(optionalText('Only this key, instead of the whole queue.', 'KEY')) },
+  call: (queue, options) => queue.pause(options),
+}
+export const RESUME_QUEUE: Method<Queue, 'resume', { readonly key?: string }> = {
+  ...PAUSE_QUEUE,
+  summary: 'end a pause, or a hold of slowDown',
+  call: (queue, options) => queue.resume(options),
+}
 export const DELETE_QUEUE: Method<Queue, 'delete'> = method('delete', 'delete a queue with its messages')
 
 export const SEARCH_HISTORY: Method<Queue, 'history', Search, Pick<HistoryOptions, 'headers' | 'after'>> = {

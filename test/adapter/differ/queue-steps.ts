@@ -256,6 +256,12 @@ async function useKey(side: Side, draw: Draw): Promise<unknown> {
   return [{ ...stats, consumers: undefined }, ...(await all(messages.peek(name, 'waiting', { limit: 2, key })))]
 }
 
+function pauseKey(side: Side, draw: Draw): unknown {
+  const name = nameOf(side, draw)
+  const [key, isPaused] = side.say(draw.of(...keysOf(side)), draw.below(3) === 0)
+  return key === '' || side.driver.queueAdmin.pauseKey?.(name, key, isPaused, {})
+}
+
 export const QUEUE_STEPS: Steps = {
   send: [18, send],
   sendTogether: [3, sendTogether],
@@ -277,6 +283,7 @@ export const QUEUE_STEPS: Steps = {
   forget: [2, forget],
   administer: [4, administer],
   useKey: [3, useKey],
+  pauseKey: [3, pauseKey],
   look: [3, (side, draw) => stateOfQueue(side, nameOf(side, draw))],
 }
 

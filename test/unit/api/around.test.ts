@@ -5,7 +5,7 @@ import { defineQueue } from '../../../src/api/message/queue.ts'
 import { parseOptions } from '../../../src/api/runtime/options.ts'
 import { defineWorkflow } from '../../../src/api/workflow/definition/define.ts'
 import { openWorld } from './entity/world.ts'
-import { all, failing } from './workflow/stage.ts'
+import { all, failing, never } from './workflow/stage.ts'
 
 const jobs = defineQueue<string>('jobs', { maxAttempts: 1 })
 const till = defineEntity('till', {
@@ -96,6 +96,39 @@ test('an `around` that throws does not keep a dead letter from its history, nor 
   expect(kinds).toEqual(['message', 'entity'])
   expect(await all(queue.history())).toMatchObject([{ state: 'dead' }])
   expect(await all(troupe.queue(bell.timers).deadLetters())).toMatchObject([{ key: 'ann' }])
+})
+
+test('`around` hears once of each attempt that times out, or fails after its handler has returned', async () => {
+  const heard: string[] = []
+  const around: Around = ({ kind, name }, next) =>
+    next().catch((error) => heard.push(`${kind} ${name} ${error.code ?? error.message}`))
+  const broken = defineEntity('broken', {
+    state: () => ({}),
+    handlers: { hang: () => never(), odd: () => () => {} },
+  })
+  const { openWith, until, pass } = openWorld()
+  const troupe = openWith({ around }, broken)
+  const queueOf = (name: string) => troupe.queue(defineQueue<number>(name, { maxAttempts: 1, attemptTimeout: 100 }))
+  const refusing = {
+    '~standard': { version: 1, vendor: 'test', validate: async () => ({ issues: [{ message: 'no' }] }) },
+  } as const
+  let hooks = 0
+  queueOf('hangs').work(never)
+  queueOf('hangs').onDeadLetter(() => (hooks++ === 0 ? never() : undefined), { attemptTimeout: 100 })
+  queueOf('emits').work((_, { emit }) => emit(defineQueue('checked', { schema: refusing }), 1))
+  queueOf('picks').workBatches(([first], { fail }) => first && fail(first, new Error('picked')), { size: 1 })
+  await pass(10)
+  for (const name of ['hangs', 'emits', 'picks']) await queueOf(name).send(1)
+  await until(Promise.allSettled([troupe.entity(broken, 'a').hang(), troupe.entity(broken, 'b').odd()]))
+  await pass(60_000)
+  expect(heard.sort()).toEqual([
+    'batch picks picked',
+    'dead-letter hangs TIMEOUT',
+    expect.stringMatching(/^entity broken (TIMEOUT|OUTCOME_UNKNOWN)/),
+    'entity broken UNSERIALIZABLE',
+    'message emits VALIDATION',
+    'message hangs TIMEOUT',
+  ])
 })
 
 test('`open` refuses an `around` that is no function', () => {

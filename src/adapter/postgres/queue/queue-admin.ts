@@ -1,6 +1,5 @@
 /** Provides the state of queues in PostgreSQL, and the calls of operators. */
 
-import type { Millis } from '../../../base/time.ts'
 import type {
   CallOptions,
   ConsumerStatus,
@@ -9,6 +8,7 @@ import type {
   QueueAdmin,
   QueueStats,
 } from '../../../contract/contract.ts'
+import { type HoldEnd, heldStats, MOST_HOLDS } from '../../../contract/convention/hold.ts'
 import { checkUnused } from '../../../contract/errors.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { bytesOf } from '../connection/encoding.ts'
@@ -17,7 +17,7 @@ import type { PostgresParts } from '../part/parts.ts'
 
 const NAMES: Statement = { text: "SELECT name FROM @.queues WHERE name <> '' ORDER BY name", isWrite: false }
 /** The statement that counts the messages of a queue; without a name, those of all queues. */
-const COUNT: Statement = { text: 'SELECT * FROM @.count($1)', isWrite: false }
+const COUNT: Statement = { text: 'SELECT * FROM @.count($1) c, @.held_keys(c.name, $2, $3)', isWrite: false }
 const COUNT_KEY: Statement = {
   text: `SELECT ${['waiting', 'delayed', 'leased', 'dead'].map((state) => `count(*) FILTER (WHERE shown = '${state}')::float8 AS ${state}`).join()},
       greatest(0, @.clock() - min(due_at) FILTER (WHERE shown = 'waiting'))::float8 AS "oldestWaitingMs"
@@ -26,20 +26,16 @@ const COUNT_KEY: Statement = {
 }
 const CONSUMERS: Statement = { text: 'SELECT * FROM @.consumer_states($1)', isWrite: false }
 const PAUSE: Statement = { text: 'SELECT @.pause($1, $2)', isWrite: false }
+const PAUSE_KEY: Statement = { text: 'SELECT @.pause_key($1, $2, $3)', isWrite: false }
 const PURGE: Statement = { text: 'SELECT @.purge($1, $2) AS count', isWrite: true }
 const PURGE_KEY: Statement = { text: 'SELECT @.purge_key($1, $2, $3) AS count', isWrite: true }
 const SCHEDULES: Statement = { text: 'SELECT id FROM @.schedules WHERE queue = $1', isWrite: false }
 const DROP: Statement = { text: 'SELECT @.drop_queue($1) AS count', isWrite: true }
 
-interface Counted {
-  readonly name: string
-  readonly waiting: number
-  readonly delayed: number
-  readonly leased: number
-  readonly dead: number
-  readonly isPaused: boolean
-  readonly isFull: boolean
-  readonly oldestWaitingMs: Millis
+interface Counted extends Omit<NamedQueueStats, 'consumers' | 'held'> {
+  /** The holds as JSON, with their keys in hexadecimal form. */
+  readonly ends: string | null
+  readonly held: number | null
 }
 
 interface CountedConsumer extends ConsumerStatus {
@@ -57,16 +53,17 @@ export class PostgresQueueAdmin implements QueueAdmin {
     return this.#parts.database.query(options, NAMES, [])
   }
 
-  async stats(queue: string, options: CallOptions): Promise<QueueStats> {
-    const [found] = await this.#stats(queue, options)
+  async stats(queue: string, options: CallOptions, key?: string): Promise<QueueStats> {
+    const [found] = await this.#stats(queue, options, key)
     if (found === undefined) return { ...NOTHING, consumers: [] }
     const { name: _name, isFull: _isFull, ...stats } = found
     return stats
   }
 
   async keyStats(queue: string, key: string, options: CallOptions): Promise<QueueStats> {
-    const whole = await this.stats(queue, options)
-    return { ...whole, ...(await this.#parts.database.one<object>(options, COUNT_KEY, [queue, bytesOf(key)])) }
+    const whole = await this.stats(queue, options, key)
+    const own = await this.#parts.database.one<{ waiting: number }>(options, COUNT_KEY, [queue, bytesOf(key)])
+    return { ...whole, ...own, ...(whole.holds && { held: own.waiting }) }
   }
 
   overview(options: CallOptions): Promise<readonly NamedQueueStats[]> {
@@ -75,6 +72,11 @@ export class PostgresQueueAdmin implements QueueAdmin {
 
   async pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
     await this.#parts.database.query(options, PAUSE, [queue, isPaused])
+    this.#parts.notifier.notify(topicOf('queue', queue))
+  }
+
+  async pauseKey(queue: string, key: string, isPaused: boolean, options: CallOptions): Promise<void> {
+    await this.#parts.database.query(options, PAUSE_KEY, [queue, bytesOf(key), isPaused])
     this.#parts.notifier.notify(topicOf('queue', queue))
   }
 
@@ -105,14 +107,20 @@ export class PostgresQueueAdmin implements QueueAdmin {
     return Number(row?.count ?? 0)
   }
 
-  async #stats(queue: string | null, options: CallOptions): Promise<readonly NamedQueueStats[]> {
-    const counts = await this.#parts.database.query<Counted>(options, COUNT, [queue])
+  async #stats(queue: string | null, options: CallOptions, key?: string): Promise<readonly NamedQueueStats[]> {
+    const values = [queue, key === undefined ? null : bytesOf(key), MOST_HOLDS[queue === null ? 'overview' : 'stats']]
+    const counts = await this.#parts.database.query<Counted>(options, COUNT, values)
     const consumers = await this.#parts.database.query<CountedConsumer>(options, CONSUMERS, [queue])
-    return counts.map((count) => ({
+    return counts.map(({ ends, held, ...count }) => ({
       ...count,
+      ...heldStats(JSON.parse(ends ?? '[]').map(decoded), count.waiting, held ?? 0),
       consumers: consumers.filter((each) => each.queue === count.name).map(({ queue: _queue, ...status }) => status),
     }))
   }
+}
+
+function decoded([key, until]: HoldEnd): HoldEnd {
+  return [Buffer.from(key, 'hex').toString(), until]
 }
 
 const NOTHING = { waiting: 0, delayed: 0, leased: 0, dead: 0, isPaused: false, oldestWaitingMs: 0 }

@@ -69,7 +69,8 @@ const GIVE_BACK_OTHERS: Statement = {
 }
 /** Returns no row, and holds nothing, if the consumer has lost the message. */
 const HOLD: Statement = {
-  text: 'SELECT @.slow_down($1, $2, $3) WHERE EXISTS (SELECT FROM @.messages WHERE queue = $1 AND id = $4 AND token = $5)',
+  text: `SELECT set_config('synchronous_commit', 'off', true), @.slow_down($1, $2, $3)
+    FROM @.messages WHERE queue = $1 AND id = $4 AND token = $5`,
   isWrite: false,
 }
 const ATTEND: Statement = { text: 'SELECT @.attend($1, $2, $3, $4, $5) AS id', isWrite: false }
@@ -403,5 +404,6 @@ function changeOf(outcome: Exclude<MessageOutcome, { type: 'acknowledge' | 'comm
   if (outcome.type === 'reject') return { kind: outcome.reason, delay: 0, error: outcome.error }
   if (outcome.type === 'extend') return { kind: 'extend', delay: outcome.lease, error: undefined }
   if (outcome.type === 'progress') return { kind: 'progress', delay: 0, error: outcome.value }
-  return { kind: outcome.type === 'hold' ? 'postpone' : outcome.type, delay: outcome.delay, error: outcome.error }
+  if (outcome.type === 'hold') return { kind: 'postpone', delay: 0, error: outcome.error }
+  return { kind: outcome.type, delay: outcome.delay, error: outcome.error }
 }

@@ -1,7 +1,8 @@
 /** Contains the SQL that gives messages their ranks (the column `turn`), and delivers them. */
 
+import { PAUSE_MS } from '../../../contract/convention/hold.ts'
 import { isShard, LONGEST_MS } from './locks.ts'
-import { NEVER } from './queues.ts'
+import { liveOfKey, NEVER } from './queues.ts'
 import { PLANNED, PLPGSQL, withIds } from './sql.ts'
 import { LOSSES } from './tending.ts'
 
@@ -31,6 +32,7 @@ CREATE TABLE @.rates (
   counts bigint[],
   -- A handler has slowed the key down until this time.
   held_until bigint,
+  long_key bytea,
   PRIMARY KEY (queue, key)
 );
 
@@ -39,21 +41,42 @@ CREATE OR REPLACE FUNCTION @.slow_down(in_queue text, in_key bytea, duration big
 DECLARE
   ends bigint;
 BEGIN
-  PERFORM set_config('synchronous_commit', 'off', true), @.lock_queue(in_queue);
+  PERFORM @.lock_queue(in_queue);
   ends := @.clock() + duration;
   IF in_key = '' THEN
     INSERT INTO @.queues AS q (name, held_until) VALUES (in_queue, ends)
     ON CONFLICT (name) DO UPDATE SET held_until = greatest(q.held_until, ends);
     RETURN;
   END IF;
+  INSERT INTO @.rates AS r (queue, key, long_key, filled_at, held_until) VALUES (in_queue, @.short(in_key), @.long(in_key), 0, ends)
+  ON CONFLICT (queue, key) DO UPDATE SET held_until = greatest(r.held_until, ends), long_key = excluded.long_key;
   in_key := @.short(in_key);
-  INSERT INTO @.rates AS r (queue, key, filled_at, held_until) VALUES (in_queue, in_key, 0, ends)
-  ON CONFLICT (queue, key) DO UPDATE SET held_until = greatest(r.held_until, ends);
   UPDATE @.messages SET state = 'behind' WHERE ctid = ANY (ARRAY(
     SELECT ctid FROM @.messages WHERE queue = in_queue AND key = in_key AND state IN ('ready', 'held', 'retrying')
       AND state || '' = 'ready' FOR UPDATE SKIP LOCKED
   ));
   INSERT INTO @.visits (queue, at, key) VALUES (in_queue, ends, in_key);
+END $$;
+
+-- A pause is a long hold. Resuming holds for 0 ms first, which takes the lock and plans a visit of the key.
+CREATE OR REPLACE FUNCTION @.pause_key(in_queue text, in_key bytea, paused boolean) RETURNS void ${PLANNED} AS $$
+BEGIN
+  PERFORM @.slow_down(in_queue, in_key, paused::int * ${PAUSE_MS});
+  INSERT INTO @.queues (name) VALUES (in_queue) ON CONFLICT DO NOTHING;
+  IF paused THEN RETURN; END IF;
+  UPDATE @.rates SET held_until = NULL WHERE queue = in_queue AND key = @.short(in_key);
+  DELETE FROM @.visits WHERE queue = in_queue AND key = @.short(in_key) AND at > @.clock();
+END $$;
+
+-- Lists the holds of a queue, or those that concern one key, and counts the waiting messages of the held keys.
+CREATE OR REPLACE FUNCTION @.held_keys(in_queue text, in_key bytea, most bigint, OUT ends json, OUT held float8) ${PLANNED} AS $$
+BEGIN
+  SELECT array_to_json((array_agg(json_build_array(encode(name, 'hex'), held_until) ORDER BY key))[1:most]), sum((
+    SELECT count(*) FROM ${liveOfKey('h.key')} WHERE @.shown(state, due_at) = 'waiting'
+  )) INTO ends, held FROM (
+    SELECT ''::bytea AS key, ''::bytea AS name, held_until FROM @.queues WHERE name = in_queue UNION ALL
+    SELECT key, coalesce(long_key, key), held_until FROM @.rates WHERE queue = in_queue AND key = coalesce(@.short(in_key), key)
+  ) h WHERE held_until > (SELECT @.clock());
 END $$;
 
 -- Lets the first message of each key be ready, unless the key must wait. It gets the given turn, or else its own, but

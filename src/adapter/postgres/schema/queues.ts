@@ -19,7 +19,8 @@ export const TAKES_ROOM: string = `state NOT IN ('dead', 'next') AND ${UNEXPIRED
 /** Returns the SQL for the messages of `in_queue` that have a key, in its short form, and count towards a limit. */
 export function liveOfKey(key: string): string {
   const parts = ["= 'behind'", "= 'delayed'", "IN ('ready', 'held', 'retrying')"].map(
-    (state) => `SELECT id FROM @.messages WHERE queue = in_queue AND key = ${key} AND state ${state} AND ${UNEXPIRED}`,
+    (state) =>
+      `SELECT id, state, due_at FROM @.messages WHERE queue = in_queue AND key = ${key} AND state ${state} AND ${UNEXPIRED}`,
   )
   return `(${parts.join(' UNION ALL ')}) of_key`
 }
@@ -184,7 +185,7 @@ END $$;
 
 CREATE OR REPLACE FUNCTION @.pause(in_queue text, paused boolean) RETURNS void LANGUAGE sql AS $$
   INSERT INTO @.queues (name, is_paused) VALUES (in_queue, paused)
-  ON CONFLICT (name) DO UPDATE SET is_paused = excluded.is_paused
+  ON CONFLICT (name) DO UPDATE SET is_paused = paused, held_until = CASE WHEN paused THEN queues.held_until END
 $$;
 
 -- How many more messages the queue may have. Counts them only if it could be full.

@@ -21,7 +21,8 @@ export function sendJointly(at: string, sent: string): string {
   const own = ['keys', 'payloads', 'headers', 'priorities', 'delays', 'dues', 'ttls', 'ids', 'modes', 'windows']
   const key = `(targets[${at}] || ' ' || keys[${at}]::text)`
   return `SELECT * INTO ${sent} FROM @.send(targets[${at}], ${own.map((name) => `${name}[${at}:${at}]`).join(', ')},
-      NULL, CASE WHEN ${key} = ANY (entered) THEN ${KEY_ADMITTED} WHEN targets[${at}] = ANY (entered) THEN ${ADMITTED} END);
+      NULL, CASE WHEN ${key} = ANY (entered) OR concat(targets[${at}], ' ', keys[${at}]) = current_setting('troupe.successor', true)
+        THEN ${KEY_ADMITTED} WHEN targets[${at}] = ANY (entered) THEN ${ADMITTED} END);
     IF ${sent}.id IS NULL THEN RAISE EXCEPTION '%', targets[${at}] USING ERRCODE = 'TFULL'; END IF;
     IF NOT ${sent}."isDuplicate" THEN entered := entered || targets[${at}] || ${key}; END IF;`
 }

@@ -204,9 +204,13 @@ BEGIN
   -- Lock maps before messages, as a transaction does.
   IF cardinality(maps) > 0 THEN PERFORM @.lock_maps(maps); END IF;
   IF arrived IS NOT NULL THEN PERFORM @.arrive(in_queue, ARRAY[in_id], arrived); END IF;
+  -- The only message to this queue needs no room if it has the same key: see 'sendJointly'.
+  IF cardinality(array_positions(targets, in_queue)) = 1 THEN
+    PERFORM set_config('troupe.successor', concat(queue, ' ', coalesce(long_key, key)), true) FROM @.messages WHERE queue = in_queue AND id = in_id;
+  END IF;
   PERFORM FROM @.acknowledge(in_queue, ARRAY[in_id], ARRAY[in_token]);
   IF NOT FOUND THEN RAISE EXCEPTION 'the message has another holder' USING ERRCODE = 'TFNCD'; END IF;
   IF result IS NOT NULL THEN INSERT INTO @.results VALUES (in_queue, in_id, result, @.clock() + result_ms); END IF;
-  PERFORM @.take_effect(${EFFECT_NAMES});
+  PERFORM @.take_effect(${EFFECT_NAMES}), set_config('troupe.successor', '', true);
 END $$;
 `

@@ -84,6 +84,10 @@ export const LATER_VERSIONS: readonly Version[] = [
       @.fail_by_rules(text, bigint, bytea, bigint, boolean),
       @.meet_by_mode(text, bytea, bytea, json, smallint, bigint, bigint, bytea, text, bigint)`,
   },
-  // Only functions change: they delete nothing because of a rule that was omitted. Drivers before 0.4.0 lose theirs.
-  { adds: '', changes: {}, drops: '@.read, @.commit, @.send_flow, @.renew_for, @.load_flow, @.load_parents' },
+  // The functions delete nothing because of a rule that was omitted. Drivers before 0.4.0 lose theirs.
+  {
+    adds: '',
+    changes: { rates: 'ALTER TABLE @.rates ADD long_key bytea;' },
+    drops: '@.read, @.commit, @.send_flow, @.renew_for, @.load_flow, @.load_parents',
+  },
 ]

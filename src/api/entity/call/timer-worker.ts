@@ -12,6 +12,7 @@ import type { MessageParts } from '../../message/parts.ts'
 import { QueueHandle } from '../../message/queue/queue-handle.ts'
 import { decide } from '../../message/retry.ts'
 import { postpone, settleReliably } from '../../message/settlement.ts'
+import { slowDownOf } from '../../message/slow-down.ts'
 import type { HandlerRun } from '../../message/worker/handler-run.ts'
 import type { EntityDefinition, TimerMessage } from '../definition/entity.ts'
 import { PAUSE_LIMIT_MS } from '../peer/network.ts'
@@ -73,7 +74,7 @@ export class TimerWorker {
       await (isSpent ? this.#bury(firing) : this.#fire(firing, false, [run.attempt]))
       if (!isSpent) return
     } catch (error) {
-      if (run.isLost || this.#parts.ending.aborted) throw error
+      if (run.isLost || this.#parts.ending.aborted || slowDownOf(error)) throw error
       run.failure = error
       const waits = this.#isUnloadable(error, firing.id) || this.#hasNoProgram(error, firing.id)
       const isPostponed = waits && (await postpone(this.#parts, run.delivered, RETRY_DELAY_MS, noteOf(error, isSpent)))

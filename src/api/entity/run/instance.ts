@@ -11,7 +11,7 @@ import type { TransactionEffect } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { isPromise, retryOutages } from '../../data/waiting.ts'
-import { type HandledWork, surround } from '../../message/around.ts'
+import { type HandledWork, showFailure, surround } from '../../message/around.ts'
 import { tracedEffects } from '../../message/settlement.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, findParts, freeze, frozenCopy, type GivenObjects, type View } from '../state/frozen.ts'
@@ -239,10 +239,14 @@ export class Instance implements Before {
     return { kind: 'entity', name: this.definition.name, id: this.id, handler: due?.timer ?? handler }
   }
 
-  #handle(run: EntityRun, { handler, input, isBuiltIn }: Task): unknown {
+  #handle(run: EntityRun, { handler, input }: Task, work: HandledWork | undefined): unknown {
     const { around } = this.#shard.parts
-    if (around === undefined || isBuiltIn === true) return handler(run, ...input)
-    return surround(around, this.#workOf(run.request), () => handler(run, ...input))
+    if (around === undefined || work === undefined) {
+      const result = handler(run, ...input)
+      return isPromise(result) ? Promise.race([result, this.#abandoned(run)]) : result
+    }
+    const late = this.#abandoned(run)
+    return Promise.race([surround(around, work, () => Promise.race([handler(run, ...input), late])), late])
   }
 
   #query(request: Request, stored: StoredEntity): Failure | undefined {
@@ -257,10 +261,11 @@ export class Instance implements Before {
 
   /** Runs a handler, and commits its changes. Resolves with the error if that fails. */
   async #serve(request: Request): Promise<Failure | undefined> {
-    const { clock, engineClock, handlers } = this.#shard.parts
+    const { clock, engineClock, handlers, around } = this.#shard.parts
     const { name } = this.#shard.definition
     let run: EntityRun | undefined
     let began: Millis | undefined
+    let work: HandledWork | undefined
     try {
       if (engineClock.isStale || request.due !== undefined) await this.#checkClock(request)
       const stored = this.#stored ?? (await this.#loaded(request))
@@ -278,8 +283,9 @@ export class Instance implements Before {
       if (request.due !== undefined) run.fired(request.due.timer, request.due.isSkipped)
       request.begin(run)
       began = clock.now()
-      let result = this.#handle(run, task)
-      if (isPromise(result)) result = await this.#settled(result, run)
+      if (around !== undefined && task.isBuiltIn !== true) work = this.#workOf(request)
+      let result = this.#handle(run, task, work)
+      if (isPromise(result)) result = await result
       run.end()
       handlers?.ended('entity', name, clock.now() - began, false)
       began = undefined
@@ -299,6 +305,7 @@ export class Instance implements Before {
       return undefined
     } catch (error) {
       if (began !== undefined) handlers?.ended('entity', name, clock.now() - began, true)
+      else showFailure(around, work, error)
       if (run !== undefined && this.#shard.isHeld) this.#count(request, 'failures')
       // A handler that fails after the loss of the shard was told to stop, so the next program runs it again.
       if (began !== undefined && !this.#shard.isHeld) request.moved()
@@ -352,17 +359,14 @@ export class Instance implements Before {
     else request.reject(error)
   }
 
-  /**
-   * Waits for an asynchronous handler. The handler is abandoned if it goes on for long after its caller has given up.
-   */
-  #settled(result: PromiseLike<unknown>, run: EntityRun): Promise<unknown> {
+  /** Rejects if a handler goes on for long after its caller has given up, or has left a promise behind that fails. */
+  #abandoned(run: EntityRun): Promise<never> {
     const { clock, scheduler } = this.#shard.parts
-    const abandoned = new Promise<never>((_, reject) => {
+    return new Promise<never>((_, reject) => {
       const abandonSoon = (reason: unknown): void => void scheduler.at(clock.now() + GRACE_MS, () => reject(reason))
       run.onAbort = abandonSoon
       run.onFailure = reject
     })
-    return Promise.race([result, abandoned])
   }
 
   /**

@@ -98,8 +98,8 @@ const FLOW_OPTIONS: ReadonlySet<string> = new Set([
   'retry',
 ])
 const RECEIVE_OPTIONS: ReadonlySet<string> = new Set(['signal', 'prefetch', 'consumer', 'attemptTimeout', 'draining'])
-const STATS_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'key'])
-const PEEK_OPTIONS: ReadonlySet<string> = new Set([...STATS_OPTIONS, 'state', 'limit', 'after'])
+const KEY_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'key'])
+const PEEK_OPTIONS: ReadonlySet<string> = new Set([...KEY_OPTIONS, 'state', 'limit', 'after'])
 const PURGE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, ...DEAD_LETTER_OPTIONS])
 /** The options of `redrive` that cannot be combined with `ids`. */
 const SELECTING = [...DEAD_LETTER_OPTIONS, 'rate', 'to'] as const
@@ -314,7 +314,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   }
 
   async stats(given: StatsOptions = NO_OPTIONS): Promise<QueueStats> {
-    const options = checkedCall('queue.stats', given, STATS_OPTIONS)
+    const options = checkedCall('queue.stats', given, KEY_OPTIONS)
     const { queueAdmin, name } = this.#parts.driver
     if (options.key === undefined) return queueAdmin.stats(this.name, callOf(options))
     checkBound('key', options.key)
@@ -401,14 +401,22 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     }
   }
 
-  async pause(given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
-    const options = checkedCall('queue.pause', given, CALL_OPTIONS)
-    return this.#parts.driver.queueAdmin.pause(this.name, true, options)
+  async pause(given: StatsOptions = NO_OPTIONS): Promise<void> {
+    return this.#pause(true, checkedCall('queue.pause', given, KEY_OPTIONS))
   }
 
-  async resume(given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
-    const options = checkedCall('queue.resume', given, CALL_OPTIONS)
-    return this.#parts.driver.queueAdmin.pause(this.name, false, options)
+  async resume(given: StatsOptions = NO_OPTIONS): Promise<void> {
+    return this.#pause(false, checkedCall('queue.resume', given, KEY_OPTIONS))
+  }
+
+  #pause(isPaused: boolean, options: Checked<StatsOptions>): Promise<void> {
+    const { queueAdmin, name } = this.#parts.driver
+    if (!('key' in options)) return queueAdmin.pause(this.name, isPaused, options)
+    const { key } = options
+    if (!key) throw badArgument('key', 'a key', key, { remedy: 'leave it out to mean the whole queue' })
+    checkBound('key', key)
+    if (queueAdmin.pauseKey === undefined) throw noKeys(name)
+    return queueAdmin.pauseKey(this.name, key, isPaused, callOf(options))
   }
 
   async purge(...args: [what?: 'waiting' | 'dead' | 'all', given?: DeadLetterOptions]): Promise<number> {

@@ -210,7 +210,7 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    * for await (const { type, id } of queue.events({ signal })) console.log(id, type)
    */
   events(options?: QueueEventOptions): AsyncIterable<QueueEvent>
-  /** Counts waiting, delayed, leased and dead messages, and lists the workers. */
+  /** Counts waiting, delayed, leased and dead messages, and lists the workers and the holds. */
   stats(options?: StatsOptions): Promise<QueueStats>
   /** Yields the messages of the queue in their order, and changes nothing. */
   peek(options?: PeekOptions): AsyncIterable<InspectedQueueMessage>
@@ -233,10 +233,10 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
    * await queue.remove({ deduplicate: 'welcome-ann' })
    */
   remove(id: MessageName, options?: CallOptions<Duration>): Promise<boolean>
-  /** Stops the deliveries of the queue until `resume`. Sending still works. */
-  pause(options?: CallOptions<Duration>): Promise<void>
-  /** Starts the deliveries of the queue again after `pause`. */
-  resume(options?: CallOptions<Duration>): Promise<void>
+  /** Stops the deliveries of the queue, or of one key, until `resume`. Sending still works. */
+  pause(options?: CallOptions<Duration> & { readonly key?: string }): Promise<void>
+  /** Ends a `pause` and a hold of `slowDown`: those of one key, or without `key` those of the whole queue. */
+  resume(options?: CallOptions<Duration> & { readonly key?: string }): Promise<void>
   /**
    * Removes messages, and resolves with the number of removed messages. `'waiting'` (the default) removes all messages
    * that are not dead, including those that workers have. `'dead'` removes the dead letters, of which the options can

@@ -2,6 +2,7 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { OUTLASTED } from '../activity.ts'
 import type { MessageParts } from '../parts.ts'
 
 /** How often to check whether a commit that was under way at the time limit has ended. */
@@ -15,13 +16,13 @@ interface LimitedRun {
 
 /**
  * Calls a handler, and rejects with `TIMEOUT` when it takes longer than `limit`. The handler may go on then, but has no
- * effect any more.
+ * effect any more. `handle` gets a promise that rejects at that time. `isOfCall`: `workDue` has set the limit.
  */
 export async function withinLimit(
   { clock, scheduler }: Pick<MessageParts, 'clock' | 'scheduler'>,
-  { queue, limit }: { readonly queue: string; readonly limit: Millis },
+  { queue, limit, isOfCall }: { readonly queue: string; readonly limit: Millis; readonly isOfCall: boolean },
   runs: readonly LimitedRun[],
-  handle: () => unknown,
+  handle: (late: Promise<never>) => unknown,
 ): Promise<unknown> {
   let timer: Timer | undefined
   const late = new Promise<never>((_, reject) => {
@@ -30,14 +31,16 @@ export async function withinLimit(
         timer = scheduler.at(clock.now() + COMMIT_MS, look)
         return
       }
-      const error = attemptTimeout(queue, limit)
+      const error = isOfCall
+        ? new TroupeError('TIMEOUT', `the handler of a message of '${queue}' ${OUTLASTED}`, { outcome: 'unknown' })
+        : attemptTimeout(queue, limit)
       for (const run of runs) run.overrun(error)
       reject(error)
     }
     timer = scheduler.at(clock.now() + limit, look)
   })
   try {
-    return await Promise.race([handle(), late])
+    return await Promise.race([handle(late), late])
   } finally {
     timer?.cancel()
   }

@@ -15,11 +15,12 @@ import { DEFAULT_QUEUE_RULES } from '../../../contract/model/rules.ts'
 import { checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { validate } from '../../data/schema.ts'
-import { surround } from '../around.ts'
+import type { HandledWork } from '../around.ts'
 import { decodeFailure, type FailureRecord, failureRecord, isReported } from '../failure-record.ts'
 import type { MessageParts } from '../parts.ts'
-import type { QueueDefinition } from '../queue.ts'
+import type { QueueDefinition, QueueMessage } from '../queue.ts'
 import { exponentialDelay } from '../retry.ts'
+import { slowDownOf } from '../slow-down.ts'
 import type { DrainResult, Handler, HandlerContext, Worker, WorkOptions } from './handler.ts'
 import { QueueWorker } from './worker.ts'
 
@@ -137,7 +138,8 @@ export class NoticeWorker<Value> implements Worker {
     const retry = exponentialDelay({ jitter: 0.2 })
     const definition = { kind: 'queue', name, schema: undefined, rules: RULES, retry, history: false } as const
     const parts = { ...this.#parts, codec: new NoticeCodec(undefined, undefined, this.#parts.codec.rules) }
-    this.#worker = new QueueWorker(parts, definition, { handler: this.#handle }, options)
+    const describe = this.#listening.listener === 'hook' ? this.#describe : undefined
+    this.#worker = new QueueWorker(parts, definition, { handler: this.#handle, describe }, options)
     await this.#worker.ended
   }
 
@@ -160,6 +162,10 @@ export class NoticeWorker<Value> implements Worker {
     return !signal.aborted
   }
 
+  readonly #describe = (notice: QueueMessage<unknown>): HandledWork => {
+    return { kind: 'dead-letter', name: this.#listening.definition.name, id: deathOf(notice).id, key: notice.key }
+  }
+
   readonly #handle: Handler<unknown> = async (notice, context) => {
     const { definition, listener, handler } = this.#listening
     const { number: _number, error, ...facts } = deathOf(notice)
@@ -167,15 +173,12 @@ export class NoticeWorker<Value> implements Worker {
     const isOfAttempt = facts.death !== 'expired' && facts.death !== 'overflow'
     if (listener === 'failure' && isOfAttempt && isReported(error)) return
     const value = await validated(definition, notice.value)
-    const handle = (): unknown =>
-      handler({ ...facts, key: notice.key, value, lastError: decodeFailure(error) }, context)
-    const around = listener === 'hook' ? this.#parts.around : undefined
-    const work = { kind: 'dead-letter', name: definition.name, id: facts.id, key: notice.key } as const
     try {
-      await (around === undefined ? handle() : surround(around, work, handle))
+      await handler({ ...facts, key: notice.key, value, lastError: decodeFailure(error) }, context)
     } catch (thrown) {
       const why = this.#parts.log?.describe(thrown, (failure) => failureRecord(failure).message)
-      if (!context.signal.aborted) this.#warn(`wait for their hook, which has failed for ${facts.id}`, why)
+      if (!context.signal.aborted && slowDownOf(thrown) === undefined)
+        this.#warn(`wait for their hook, which has failed for ${facts.id}`, why)
       throw thrown
     }
   }

@@ -17,7 +17,7 @@ import { outside } from '../../../contract/middleware/within.ts'
 import { checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { waitAtMost } from '../../data/waiting.ts'
-import { type HandledWork, surround } from '../around.ts'
+import { type HandledWork, showFailure, surround } from '../around.ts'
 import { encodeFailure, failureRecord } from '../failure-record.ts'
 import { lostResult } from '../lost-result.ts'
 import type { MessageParts } from '../parts.ts'
@@ -62,9 +62,13 @@ type Handled = QueueMessage<unknown> | readonly QueueMessage<unknown>[]
 type BatchSize = Pick<BatchWorkOptions, 'size' | 'linger'>
 
 /** The handler of a worker, for single messages or for batches. */
-export type Work<Value> =
+export type Work<Value> = {
+  /** Describes a message to `around`, which otherwise sees none of Troupe's own queues. */
+  readonly describe?: ((message: QueueMessage<unknown>) => HandledWork) | undefined
+} & (
   | { readonly handler: Handler<Value>; readonly batch?: undefined }
   | { readonly handler: BatchHandler<Value>; readonly batch: BatchSize }
+)
 
 export class QueueWorker<Value, Input> implements Worker {
   readonly ended: Promise<void>
@@ -112,7 +116,7 @@ export class QueueWorker<Value, Input> implements Worker {
     work: Work<Value>,
     options: WorkOptions<Value>,
   ) {
-    const { concurrency = 1, prefetch = 0, signal, attemptTimeout, onFailure } = options
+    const { concurrency = 1, prefetch = 0, signal, attemptTimeout: ownLimit, onFailure } = options
     const { handler, batch } = work
     checkBound('consumer', options.consumer ?? 'worker')
     checkSignal(signal)
@@ -121,8 +125,7 @@ export class QueueWorker<Value, Input> implements Worker {
     if (typeof handler === 'string' || 'href' in Object(handler))
       throw badArgument('handler', 'a function, such as `inThread(file)` for a module', String(handler))
     checkFunction('handler', handler)
-    this.#attemptMs =
-      attemptTimeout === undefined ? undefined : checkedDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+    this.#attemptMs = ownLimit === undefined ? undefined : checkedDurationOrInfinity('attemptTimeout', ownLimit, 1)
     checkChoice('trace', options.trace ?? 'continue', ['continue', 'link'])
     checkInteger('concurrency', concurrency, 1)
     checkInteger('prefetch', prefetch, 0)
@@ -482,7 +485,7 @@ export class QueueWorker<Value, Input> implements Worker {
       run.returned = await this.#call([run], message, () => handler(message, run))
     } catch (error) {
       if (began !== undefined) this.#measure(began, true)
-      await this.#fail(run, error)
+      await this.#fail(run, error, true)
       return
     }
     this.#measure(began, false)
@@ -518,7 +521,8 @@ export class QueueWorker<Value, Input> implements Worker {
     run.trailing = run.isRolledBack(this.#ending.signal).then((isRolledBack) => {
       run.isTentative = false
       run.isCommitted = !isRolledBack && !this.#ending.signal.aborted
-      if (isRolledBack) return this.#fail(run, thrown === undefined ? rolledBack(id) : thrown.error)
+      if (isRolledBack)
+        return this.#fail(run, thrown === undefined ? rolledBack(id) : thrown.error, thrown !== undefined)
       if (thrown === undefined || this.#ending.signal.aborted) return undefined
       const message = `message ${id} has committed or lost its lease, so the error of its handler is ignored: ${this.#parts.log?.describe(thrown.error)}`
       return this.#parts.log?.add({ level: 'warn', module: `queue:${this.#definition.name}`, code: 'FENCED', message })
@@ -527,13 +531,23 @@ export class QueueWorker<Value, Input> implements Worker {
 
   /** Calls the handler, with the time limit of an attempt if there is one. */
   #call(runs: readonly HandlerRun[], given: Handled, handler: () => unknown): unknown {
-    const { around } = this.#parts
+    const { around, activity, clock } = this.#parts
     const { name } = this.#definition
-    const isPlain = around === undefined || name.startsWith('troupe/')
-    const handle = isPlain ? handler : (): unknown => surround(around, workOf(name, given), handler)
-    const limit = this.#attemptMs ?? runs[0]?.delivered.attemptMs
-    if (limit === undefined || limit === Number.POSITIVE_INFINITY) return handle()
-    return withinLimit(this.#parts, { queue: name, limit }, runs, handle)
+    const work = around && this.#workOf(given)
+    const own = this.#attemptMs ?? runs[0]?.delivered.attemptMs ?? Number.POSITIVE_INFINITY
+    // The messages of workflows only wake runs, whose steps have attempts of their own.
+    const isInCall = activity?.limit !== undefined && !name.startsWith('troupe/workflow')
+    const limit = isInCall ? Math.min(own, activity.timeLeft(clock.now())) : own
+    if (limit === Number.POSITIVE_INFINITY) return work ? surround(around, work, handler) : handler()
+    return withinLimit(this.#parts, { queue: name, limit, isOfCall: limit < own }, runs, (late) =>
+      work ? surround(around, work, () => Promise.race([handler(), late])) : handler(),
+    )
+  }
+
+  #workOf(given: Handled): HandledWork | undefined {
+    const { name } = this.#definition
+    if (name.startsWith('troupe/')) return 'id' in given ? this.#work.describe?.(given) : undefined
+    return 'id' in given ? { kind: 'message', name, message: given } : { kind: 'batch', name, messages: given }
   }
 
   #measure(began: Millis, hasFailed: boolean): void {
@@ -572,7 +586,7 @@ export class QueueWorker<Value, Input> implements Worker {
     this.#measure(began, thrown !== undefined)
     const settle = (run: HandlerRun): Promise<void> => {
       const failure = batch.failureOf(run) ?? thrown
-      if (failure !== undefined) return this.#fail(run, failure.error)
+      if (failure !== undefined) return this.#fail(run, failure.error, failure === thrown)
       if (run.isTentative || run.isCommitting) return this.#join(run)
       return run.isCommitted || this.#trails(run)
         ? Promise.resolve()
@@ -586,8 +600,9 @@ export class QueueWorker<Value, Input> implements Worker {
     if (!isTroupeError(error, 'FENCED', 'LEASE_LOST', 'CLOSED')) await this.#fail(run, error)
   }
 
-  async #fail(run: HandlerRun, error: unknown): Promise<void> {
-    const { delivered } = run
+  /** @param isThrown whether the call of the handler has ended with this error, so that `around` knows it */
+  async #fail(run: HandlerRun, error: unknown, isThrown = false): Promise<void> {
+    const { delivered, message } = run
     // A handler has not failed if it ended because the worker closes or the message's lease is lost: the message goes
     // back to the queue.
     const isOver = (): boolean => this.#ending.signal.aborted || run.isLost || run.isCommitted
@@ -600,6 +615,8 @@ export class QueueWorker<Value, Input> implements Worker {
     if (isFull && (await postpone(this.#parts, delivered, FULL_PAUSE_MS, encodeFailure(error)))) return
     const decision = pause?.holdMs ?? (await decideFor(delivered, this.#definition.retry, error, this.#parts))
     if (isOver()) return
+    if (!isThrown && message !== undefined)
+      showFailure(this.#parts.around, this.#workOf(this.#work.batch === undefined ? message : [message]), error)
     run.failure = error
     run.retryDelay = decision === 'reject' ? undefined : decision
     const hasHook = this.#options.onFailure !== undefined
@@ -650,10 +667,6 @@ export class QueueWorker<Value, Input> implements Worker {
       this.#options.onFailure?.(failureRecord(error), { id, key, value, attempt })
     report().catch(() => undefined)
   }
-}
-
-function workOf(name: string, given: Handled): HandledWork {
-  return 'id' in given ? { kind: 'message', name, message: given } : { kind: 'batch', name, messages: given }
 }
 
 function isHeld({ isLost }: HandlerRun): boolean {

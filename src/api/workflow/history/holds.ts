@@ -15,8 +15,9 @@ export function stepsGate(key?: string): string {
   return key === undefined ? 'steps' : `steps ${key}`
 }
 
-/** A shorter hold does not end a longer one. */
-export function hold(parts: TransactionParts & StoreParts, workflow: string, gate: string, ttl: number): Promise<void> {
+/** A shorter hold does not end a longer one. No call ends it either, so it lasts at most a day. */
+export function hold(parts: TransactionParts & StoreParts, workflow: string, gate: string, ms: number): Promise<void> {
+  const ttl = Math.min(ms, 86_400_000)
   const [key, until] = [gateKey(workflow, gate), parts.engineClock.wallTime() + ttl]
   return transact(
     parts,

@@ -10,6 +10,7 @@ import { pause } from '../../../call/pause.ts'
 import { publicCall } from '../../../call/public-call.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { isPromise } from '../../data/waiting.ts'
+import { OUTLASTED } from '../../message/activity.ts'
 import { surround } from '../../message/around.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import { decide } from '../../message/retry.ts'
@@ -32,7 +33,7 @@ const LOST = { runs: 3, ms: 10_000, leastMs: 100 } as const
 export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
   readonly log: OwnCommitPorts['log']
   readonly parts: TransactionParts &
-    Pick<MessageParts, 'around'> & { readonly engineClock: Clock; readonly closed: AbortSignal }
+    Pick<MessageParts, 'around' | 'activity'> & { readonly engineClock: Clock; readonly closed: AbortSignal }
   readonly run: { readonly name: string; readonly id: string }
   /** Holds the other steps of the run's key, or of its workflow. */
   hold(asked: SlowDown): Promise<void>
@@ -175,9 +176,10 @@ export class StepAttempt {
     }
     this.#isFinal ||= earlier?.isClaimed === true
     const { timeout } = this.#work
-    if (timeout < Number.POSITIVE_INFINITY)
-      this.#timers.timeout = this.#after(timeout, () =>
-        this.#giveUp(`did not finish within its \`attemptTimeout\` of ${timeout} ms`),
+    const limit = Math.min(timeout, parts.activity?.timeLeft(parts.clock.now()) ?? timeout)
+    if (limit < Number.POSITIVE_INFINITY)
+      this.#timers.timeout = this.#after(limit, () =>
+        this.#giveUp(limit < timeout ? OUTLASTED : `did not finish within its \`attemptTimeout\` of ${timeout} ms`),
       )
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
@@ -230,7 +232,7 @@ export class StepAttempt {
       return own.record(this.#done(base)).then(() => true)
     }
     this.failure = { error }
-    if (this.#ports.isLeaving() && !this.#isFinal) return false
+    if (this.#ports.isLeaving() && !this.#isFinal && this.#late === undefined) return false
     if (this.#abortion === undefined && hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
       this.#ports.warn(`${title} begins again: ${log?.describe(error)}`)
       return false

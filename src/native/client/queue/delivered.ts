@@ -7,9 +7,10 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
 import type { CallOptions, DeathReason, Delivered, Effect, LargePayload } from '../../../contract/contract.ts'
-import { messageId } from '../../../contract/convention/message.ts'
+import { messageId, withSuccessor } from '../../../contract/convention/message.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
+import { LEVEL_0_6 } from '../../format/command/level.ts'
 import {
   encodeMessageId,
   encodeProgress,
@@ -228,7 +229,7 @@ export class DeliveredMessage implements Delivered, Starting, Begun {
     options.signal?.throwIfAborted()
     this.#checkHeld()
     await this.#holder.holds.hold(this.#holder, scope === 'key' ? this.key : '', duration)
-    return this.postpone(duration, error, options)
+    return this.postpone(0, error, options)
   }
 
   release(options: CallOptions): Promise<void> {
@@ -266,8 +267,9 @@ export class DeliveredMessage implements Delivered, Starting, Begun {
     // Check the lease before the effects are prepared, because the preparation tells the shards the rules of their
     // queues and topics.
     this.#checkHeld()
-    const { router, shard, effects: encoder } = this.#holder
-    const draft = await encoder.draftOf(effects, this.#name, shard, options)
+    const { router, shard, queue, effects: encoder } = this.#holder
+    const marked = router.sessions.level < LEVEL_0_6 ? effects : withSuccessor(effects, queue, this.key)
+    const draft = await encoder.draftOf(marked, this.#name, shard, options)
     const settle = (parts: readonly Part[], call: CallOptions): Promise<void> =>
       this.#settle(COMMIT, router.bodies.transaction(parts), call)
     if (encoder.isAtHome(effects, draft)) return settle(draft.parts, options)

@@ -2,7 +2,7 @@
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { decodeHeaders, LARGE_HEADER } from '../../../base/binary/headers.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type {
   CallOptions,
@@ -26,9 +26,9 @@ import type {
   Sent,
 } from '../../../contract/contract.ts'
 import { mergeConsumers, messageId, movedMessage, readMessageId } from '../../../contract/convention/message.ts'
-import { checkUnused, movedBeyondTtl, removedMessage } from '../../../contract/errors.ts'
+import { checkUnused, movedBeyondTtl, removedMessage, tooOld } from '../../../contract/errors.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { LEVEL_0_3, LEVEL_0_5 } from '../../format/command/level.ts'
+import { LEVEL_0_3, LEVEL_0_5, LEVEL_0_6 } from '../../format/command/level.ts'
 import {
   decodeInspect,
   decodePeek,
@@ -308,9 +308,15 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
     return this.#onMessage(REMOVE, queue, id, options)
   }
 
-  async pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
-    const value = this.#router.bodies.write((writer) => encodePause(writer, queue, isPaused))
+  pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
+    return this.pauseKey(queue, '', isPaused, options)
+  }
+
+  /** Tells all shards, because the shard of a key depends on the rules of its queue. */
+  async pauseKey(queue: string, key: string, isPaused: boolean, options: CallOptions): Promise<void> {
     const shards = await this.#router.whenReady(options)
+    if (key !== '' && this.#router.sessions.level < LEVEL_0_6) throw tooOld('pauses and resumes keys', '0.6.0')
+    const value = this.#router.bodies.write((writer) => encodePause(writer, queue, isPaused, key))
     await inSteps((step) =>
       allEnded(shards.map((_, shard) => step(this.#router.submit(new Operation(PAUSE, { shard, value }), options)))),
     )
@@ -377,10 +383,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
 
   async reportDeaths(notices: NamedQueue, options: CallOptions): Promise<void> {
     await this.#router.whenReady(options)
-    if (this.#router.sessions.level < LEVEL_0_3) {
-      const text = 'a cluster reports deaths only once all nodes run version 0.3.0 or later: upgrade them'
-      throw new TroupeError('VERSION_SKEW', text)
-    }
+    if (this.#router.sessions.level < LEVEL_0_3) throw tooOld('reports deaths', '0.3.0', 'VERSION_SKEW')
     await this.#rules.prepare(notices, options)
   }
 
@@ -461,10 +464,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
 
   async #stats(queue: string, options: CallOptions, key?: string): Promise<readonly StatsAnswer[]> {
     if (key !== undefined) await this.#router.whenReady(options)
-    if (key !== undefined && this.#router.sessions.level < LEVEL_0_5) {
-      const text = 'a cluster counts and purges by key only once all nodes run version 0.5.0 or later: upgrade them'
-      throw new TroupeError('UNSUPPORTED', text)
-    }
+    if (key !== undefined && this.#router.sessions.level < LEVEL_0_5) throw tooOld('counts and purges by key', '0.5.0')
     const query = this.#router.bodies.write((writer) => encodeStats(writer, queue, key))
     return (await this.#everywhere(ASK, query, options)).map(decodeStats)
   }

@@ -394,6 +394,7 @@ export function sendCommand(queue: NamedQueue, message: OutgoingMessage, isSprea
     headers,
     payload,
     isSpread,
+    isSuccessor: message.isSuccessor,
   }
 }
 

@@ -9,6 +9,7 @@ import type {
   NamedQueueStats,
   QueueStats,
 } from '../../../contract/contract.ts'
+import { heldStats } from '../../../contract/convention/hold.ts'
 import { mergeConsumers } from '../../../contract/convention/message.ts'
 import { decodeOverview, encodeOverview, type OverviewAnswer, type StatsAnswer } from '../../format/command/queue.ts'
 import { type HeldFacts, type HeldPage, writeConsumersRequest } from '../../format/wire/delivery.ts'
@@ -62,12 +63,15 @@ export async function readOverview(
 export function sumOf(all: readonly StatsAnswer[], consumers: readonly ConsumerStatus[], now: number): QueueStats {
   const sum = (of: (stats: StatsAnswer) => number): number => all.reduce((total, each) => total + of(each), 0)
   const oldest = Math.min(...all.map((each) => each.oldest || Number.POSITIVE_INFINITY))
+  const [waiting, held] = [sum((each) => each.waiting), sum((each) => each.held ?? 0)]
+  const holds = all.flatMap((each) => each.holds ?? [])
   return {
-    waiting: sum((each) => each.waiting),
+    waiting,
     delayed: sum((each) => each.delayed),
     leased: sum((each) => each.leased),
     dead: sum((each) => each.dead),
     isPaused: all.some((each) => each.isPaused),
+    ...heldStats(holds, waiting, held),
     oldestWaitingMs: Number.isFinite(oldest) ? Math.max(0, now - oldest / 1000) : 0,
     consumers,
   }

@@ -3,6 +3,7 @@
 import { ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { type Headers, writeHeaders } from '../../../base/binary/headers.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { HoldEnd } from '../../../contract/convention/hold.ts'
 import type { QueueRules } from '../../../contract/model/rules.ts'
 import type { LeaderMicros } from './batch.ts'
 
@@ -12,9 +13,9 @@ import type { LeaderMicros } from './batch.ts'
  * - `send` `[queue, key text, flags u8, priority u8, due u53, expires u53, deduplication text, mode u8, windowMs u53,
  *   headers blob, payload blob]`. A `due` of 0 is now, and an `expires` of 0 never. Flags: bit 0, `due` is relative to
  *   the batch's time; bit 1, `expires` is; bit 2 (from level 3 on), the sender spreads the queue over all shards, and
- *   gets `elsewhere` if the queue is `single`; bit 3 (from level 4 on), `maxDelayMs u53` follows `windowMs`. `priority`
- *   is 0 to 9, the highest first. Number: the message's id, or with `duplicate` that of the earlier message. `full` if
- *   there is no room.
+ *   gets `elsewhere` if the queue is `single`; bit 3 (from level 4 on), `maxDelayMs u53` follows `windowMs`; bit 4 (from
+ *   level 7 on), the message needs no room. `priority` is 0 to 9, the highest first. Number: the message's id, or with
+ *   `duplicate` that of the earlier message. `full` if there is no room.
  * - `acknowledge` `[queue, id u53]`. `absent` if the message is gone; as a part `fenced`, so that the transaction
  *   fails.
  * - `sendAll`: a `send` without a deduplication id, followed by `[headers blob, payload blob]` of further messages. They
@@ -31,7 +32,7 @@ import type { LeaderMicros } from './batch.ts'
  * - `configure` `[queue, settings]` (see {@link QueueRules}). Number (from level 2 on): a bit for each setting that
  *   has changed, in their order; 0 if the queue had no rules. `confirm` `[queue, settings]`: the same if the queue has
  *   no rules, otherwise nothing.
- * - `pause` `[queue, paused u8]`.
+ * - `pause` `[queue, paused u8]`. From level 7 on, `[key text]` may follow, and resuming ends the hold of the key or queue.
  * - `purge` `[queue, what u8, limit u32]` removes messages (0 waiting, 1 dead, 2 all), the oldest first. Number: how
  *   many. `purgeKey` `[queue, what u8, limit u32, key text]`: the same for one key, from level 6 on.
  * - `hold` `[queue, key text, durationMs u53]`: the key, or with `''` the queue, delivers nothing for at least so long.
@@ -225,12 +226,15 @@ export interface SendCommand {
    * message.
    */
   readonly isSpread?: boolean
+  readonly isSuccessor?: boolean | undefined
 }
 
 /** The flag of a `send` whose sender spreads the queue over all shards. */
 export const SPREAD = 4
 /** The flag of a `send` with a `maxDelayMs`. */
 export const BOUNDED = 8
+/** The flag of a `send` that takes the place of an acknowledged message. */
+export const SUCCESSOR = 16
 
 export function encodeSend(writer: ByteWriter, command: SendCommand): void {
   writer.text(command.queue)
@@ -249,7 +253,7 @@ export function encodeEnvelope(writer: ByteWriter, command: Omit<SendCommand, 'q
   const { maxDelayMs } = command
   const flags =
     (command.isDueRelative ? 1 : 0) | (command.isExpiresRelative ? 2 : 0) | (maxDelayMs === undefined ? 0 : BOUNDED)
-  writer.u8(command.isSpread === true ? flags | SPREAD : flags)
+  writer.u8(flags | (command.isSpread === true ? SPREAD : 0) | (command.isSuccessor === true ? SUCCESSOR : 0))
   writer.u8(command.priority)
   writer.u53(command.due)
   writer.u53(command.expires)
@@ -363,9 +367,10 @@ export function encodeResult(writer: ByteWriter, name: MessageName, keepMs: numb
   writer.blob(value)
 }
 
-export function encodePause(writer: ByteWriter, queue: string, isPaused: boolean): void {
+export function encodePause(writer: ByteWriter, queue: string, isPaused: boolean, key = ''): void {
   writer.text(queue)
   writer.u8(isPaused ? 1 : 0)
+  if (key !== '') writer.text(key)
 }
 
 export function encodePurge(writer: ByteWriter, queue: string, what: 'waiting' | 'dead' | 'all', limit: number): void {
@@ -580,10 +585,15 @@ export interface StatsAnswer {
   /** The size of the headers and payloads of all messages. */
   readonly bytes: number
   readonly isPaused: boolean
+  /** From version 0.6.0 on, `[held u53, count u32, (key text, until u53) …]` follows for each queue, after all of them. */
+  readonly holds?: readonly HoldEnd[]
+  /** The number of waiting messages with a held key. */
+  readonly held?: number
 }
 
 export function decodeStats(answer: Uint8Array): StatsAnswer {
-  return readStats(answerReader(answer))
+  const reader = answerReader(answer)
+  return withHolds(readStats(reader), reader)
 }
 
 export function encodeOverview(writer: ByteWriter, after: string, limit: number): void {
@@ -606,7 +616,14 @@ export function decodeOverview(answer: Uint8Array): readonly OverviewAnswer[] {
     const name = reader.text(KEY_LIMIT_BYTES)
     const isFull = reader.u8() === 1
     return { name, isFull, ...readStats(reader) }
-  })
+  }).map((stats) => withHolds(stats, reader))
+}
+
+function withHolds<Stats extends StatsAnswer>(stats: Stats, reader: ByteReader): Stats {
+  if (reader.remaining === 0) return stats
+  const held = reader.u53()
+  const holds = Array.from({ length: reader.u32() }, () => [reader.text(), reader.u53() / 1000] as const)
+  return holds.length === 0 ? stats : { ...stats, held, holds }
 }
 
 function readStats(reader: ByteReader): StatsAnswer {

@@ -112,7 +112,9 @@ function loggedProblems(events: readonly LogEvent[]): readonly Found[] {
 }
 
 export function queueProblems(queues: readonly NamedQueueStats[]): readonly Found[] {
-  const stuck = queues.filter((queue) => !queue.isPaused && queue.waiting > 0 && queue.oldestWaitingMs > WAITING_MS)
+  const stuck = queues.filter(
+    (each) => !each.isPaused && each.waiting > (each.held ?? 0) && each.oldestWaitingMs > WAITING_MS,
+  )
   const told = stuck.filter(({ unknown }) => unknown?.includes('consumers') !== true)
   const idle = told.filter(({ name, consumers }) => consumers.length === 0 && !isWorkflowData(name))
   const silent = told.filter(({ consumers }) => isSilent(consumers))

@@ -165,7 +165,7 @@ export async function receiveMessages(
 /** Returns how much longer a short poll waits, so that it does not miss a message that is on its way. */
 async function deliveryTime(queue: Pick<TroupeQueue<unknown>, 'stats'>, signal: AbortSignal): Promise<Millis> {
   const stats = await queue.stats({ signal, timeout: DELIVERY_MS }).catch(() => undefined)
-  return stats !== undefined && stats.waiting > 0 && !stats.isPaused ? DELIVERY_MS : LINGER_MS
+  return stats !== undefined && stats.waiting > (stats.held ?? 0) && !stats.isPaused ? DELIVERY_MS : LINGER_MS
 }
 
 /** Gives back messages that were on their way when the request ended, so that other receivers get them at once. */

@@ -9,12 +9,13 @@ import {
   fixedDelay,
   memoryDriver,
   open,
+  slowDown,
   type Troupe,
   type WorkflowDefinition,
   workDue,
 } from '../../../../src/entry/index.ts'
 import { type EntityWorld, openWorld } from '../entity/world.ts'
-import { aborted, never } from '../workflow/stage.ts'
+import { aborted, all, never } from '../workflow/stage.ts'
 import { EnginePair } from './engine-pair.ts'
 
 const HOUR = 3_600_000
@@ -130,24 +131,85 @@ describe('a call of workDue', () => {
     expect(await timed(world, call(world, begin))).toEqual([{ ...NOTHING, jobs: 3, isDone: false }, 84_000])
   })
 
-  test('aborts a job and a step at its end, and the next call repeats them as the same attempts', async () => {
+  test('does not wait for a held queue, a held or paused key, or a held timer or step', async () => {
     const world = openWorld()
-    const seen: string[] = []
-    let isSlow = true
-    const handle = async (what: string, context: { attempt: number; signal: AbortSignal }): Promise<void> => {
-      seen.push(`${what} ${context.attempt}`)
-      if (isSlow) await aborted(context).finally(() => seen.push(`${what} aborted`))
+    const refuse = (): never => {
+      throw slowDown('1h')
     }
-    const slow = defineWorkflow('slow', (run) => run.step('wait', (step) => handle('step', step)))
-    const sender = world.open()
-    await world.until(Promise.all([sender.queue(jobs).send(1), sender.workflow(slow).start(undefined)]))
-    const begin: Begin = (troupe) => troupe.queue(jobs).work((_, context) => handle('job', context))
-    const [first, took] = await timed(world, call(world, begin, slow))
-    expect(first).toEqual({ ...NOTHING, isDone: false })
-    expect(took).toBeLessThanOrEqual(100_000)
-    isSlow = false
-    expect(await world.until(call(world, begin, slow))).toEqual({ ...NOTHING, jobs: 1, steps: 1, runs: 1 })
-    expect(seen.sort()).toEqual(['job 1', 'job 1', 'job aborted', 'step 1', 'step 1', 'step aborted'])
+    const alarm = defineEntity('alarm', {
+      state: () => ({}),
+      timerAttempts: 1,
+      handlers: { set: (self) => self.setTimer('ring', { delay: 0 }), ring: refuse },
+    })
+    const asking = defineWorkflow('asking', (run) => run.step('ask', refuse), { steps: { concurrency: 1 } })
+    const begin: Begin = async (troupe) => {
+      await troupe.queue(jobs).pause({ key: 'paused' })
+      await troupe.queue(jobs).send(1, { key: 'paused' })
+      await troupe.queue(jobs).sendAll(Array(1500).keys(), { key: 'held' })
+      await troupe.queue(others).sendAll([1, 2])
+      await troupe.entity(alarm, 'a').set()
+      for (const id of ['a', 'b']) await troupe.workflow(asking).start(undefined, { id })
+      for (const queue of [jobs, others]) troupe.queue(queue).work(refuse)
+    }
+    const [{ isDone }, took] = await timed(world, call(world, begin, alarm, asking))
+    expect([isDone, took < 1000]).toEqual([true, true])
+    expect(await world.open().queue(alarm.timers).stats()).toMatchObject({ dead: 0, holds: [{ key: 'a' }] })
+  })
+
+  test.for([
+    ['first tenth', 10_000, 2],
+    ['second tenth', 10_001, 1],
+  ] as const)(
+    'counts the attempt of a job or step that outlasts it only if that began early: %s',
+    async ([, ms, next]) => {
+      const world = openWorld()
+      const seen: string[] = []
+      let isSlow = true
+      const handle = async (what: string, context: { attempt: number; signal: AbortSignal }): Promise<void> => {
+        seen.push(`${what} ${context.attempt}`)
+        if (isSlow) await aborted(context).finally(() => seen.push(`${what} aborted`))
+      }
+      const slow = defineWorkflow('slow', (run) => run.step('wait', (step) => handle('step', step)))
+      const begin: Begin = (troupe) => troupe.queue(jobs).work((_, context) => handle('job', context))
+      const sendLater: Begin = async (troupe) => {
+        await world.sleep(ms)
+        await Promise.all([begin(troupe), troupe.queue(jobs).send(1), troupe.workflow(slow).start(undefined)])
+      }
+      const [first, took] = await timed(world, call(world, sendLater, slow))
+      expect(first).toEqual({ ...NOTHING, failures: 2 * (next - 1), isDone: false })
+      expect(took).toBeLessThanOrEqual(100_000)
+      isSlow = false
+      await world.pass(HOUR)
+      expect(await world.until(call(world, begin, slow))).toEqual({ ...NOTHING, jobs: 1, steps: 1, runs: 1 })
+      expect(seen.sort()).toEqual(['job 1', `job ${next}`, 'job aborted', 'step 1', `step ${next}`, 'step aborted'])
+    },
+  )
+
+  test('lets other jobs pass one that outlasts it, which becomes a dead letter that says why', async () => {
+    const world = openWorld()
+    const twice = defineQueue<number>('twice', { maxAttempts: 2 })
+    const queue = world.open().queue(twice)
+    await world.until(queue.sendAll([0, 1, 2]))
+    const begin: Begin = (troupe) => troupe.queue(twice).work(({ value }) => (value === 0 ? never() : undefined))
+    expect(await world.until(call(world, begin))).toMatchObject({ jobs: 0, failures: 1 })
+    await world.pass(HOUR)
+    expect(await world.until(call(world, begin))).toMatchObject({ jobs: 2, failures: 1 })
+    expect(await all(queue.deadLetters())).toMatchObject([
+      { lastError: { code: 'TIMEOUT', message: expect.stringContaining('a whole call of `workDue`') } },
+    ])
+  })
+
+  test('counts the attempt of a timer that outlasts it', async () => {
+    const world = openWorld()
+    const alarm = defineEntity('alarm', {
+      state: () => ({}),
+      handlers: { set: (self) => self.setTimer('ring', { delay: 0 }), ring: () => never() },
+    })
+    await world.until(call(world, (troupe) => troupe.entity(alarm, 'a').set(), alarm))
+    const timers = world.open().queue(alarm.timers)
+    expect([...(await all(timers.peek())), ...(await all(timers.peek({ state: 'delayed' })))]).toMatchObject([
+      { attempts: 1, lastError: { code: 'TIMEOUT' } },
+    ])
   })
 
   test.each(['call', 'program that stays'])('does not wait for the job and the step of another %s', async (other) => {

@@ -2,6 +2,7 @@
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
+import { MOST_HOLDS } from '../../../../contract/convention/hold.ts'
 import type { QueueCounts } from '../../../../contract/model/measures.ts'
 import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { writeOutcome } from '../../../format/command/child-loss.ts'
@@ -56,41 +57,39 @@ export function answerPiece(uploads: Uploads, reader: ByteReader, reply: ByteWri
  */
 type Page = (after: string, limit: number) => readonly (QueueState | QueueFacts)[]
 
-export function answerQueues(pageOf: Page, reader: ByteReader, reply: ByteWriter): void {
+export function answerQueues(kind: number, pageOf: Page, reader: ByteReader, reply: ByteWriter): void {
   const after = reader.text(KEY_LIMIT_BYTES)
   const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
   expectQueryEnd(reader)
   const page = pageOf(after, limit)
   beginAnswer(reply, STATUS.ok)
   reply.u32(page.length)
-  for (const { name } of page) reply.text(name)
+  if (kind === QUEUE_QUERY.overview) writeOverview(page, reply)
+  else for (const { name } of page) reply.text(name)
 }
 
-export function answerOverview(pageOf: Page, reader: ByteReader, reply: ByteWriter): void {
-  const after = reader.text(KEY_LIMIT_BYTES)
-  const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
-  expectQueryEnd(reader)
-  const page = pageOf(after, limit)
-  beginAnswer(reply, STATUS.ok)
-  reply.u32(page.length)
+function writeOverview(page: ReturnType<Page>, reply: ByteWriter): void {
   for (const queue of page) {
     const size = queue instanceof QueueState ? queue.live.size : 0
     reply.text(queue.name)
     reply.u8(size >= queue.settings.limit ? 1 : 0)
     writeStats(queue, reply)
   }
+  for (const queue of page) writeHolds(queue instanceof QueueState ? queue : undefined, MOST_HOLDS.overview, reply)
 }
 
 function answerStats(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
   expectQueryEnd(reader)
   beginAnswer(reply, STATUS.ok)
   writeStats(state, reply)
+  writeHolds(state, MOST_HOLDS.stats, reply)
 }
 
 /** Reads the row of each message, unless the queue has none with the key. `dropped` and `bytes` are 0. */
 function answerKeyStats(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
   const { messages } = state
-  const isMeant = messages.hasKey(reader.text(KEY_LIMIT_BYTES))
+  const key = reader.text(KEY_LIMIT_BYTES)
+  const isMeant = messages.hasKey(key)
   expectQueryEnd(reader)
   const counts = { ...NO_MESSAGES, done: 0 }
   let oldest = NEVER
@@ -108,6 +107,18 @@ function answerKeyStats(state: QueueState, reader: ByteReader, reply: ByteWriter
   const since = waiting === 0 ? 0 : dateOf(oldest, state.calendar)
   for (const number of [waiting, delayed, leased, dead, 0, since, 0]) reply.u53(number)
   reply.u8(state.isPaused ? 1 : 0)
+  writeHolds(state, MOST_HOLDS.stats, reply, [key])
+}
+
+/** Writes the hold of the whole queue first, and then those of `keys`. */
+function writeHolds(state: QueueState | undefined, most: number, reply: ByteWriter, keys = state?.holds.keys): void {
+  const held = [...new Set(['', ...(keys ?? [])])].filter((key) => state?.holds.untilOf(key))
+  reply.u53(held.reduce((sum, key) => sum + (state?.order.waitingOf(key) ?? 0), 0))
+  reply.u32(Math.min(held.length, most))
+  for (const key of held.slice(0, most)) {
+    reply.text(key)
+    reply.u53(state === undefined ? 0 : dateOf(state.holds.untilOf(key), state.calendar))
+  }
 }
 
 function writeStats(queue: QueueState | QueueFacts, reply: ByteWriter): void {

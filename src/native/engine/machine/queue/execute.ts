@@ -7,6 +7,7 @@ import {
   PROGRESS_LIMIT_BYTES,
   VALUE_LIMIT_BYTES,
 } from '../../../../base/limit.ts'
+import { PAUSE_MS } from '../../../../contract/convention/hold.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
 import { capped, type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { deadChildError } from '../../../format/command/child-error.ts'
@@ -77,7 +78,7 @@ export function executeCommand(
   if (kind === QUEUE_COMMAND.arrive) return executeArrival(state, reader, execution)
   if (kind === QUEUE_COMMAND.forget) return executeForget(state, reader, execution)
   if (kind === QUEUE_COMMAND.childLost) return executeLoss(state, reader, execution)
-  const act = readQueueCommand(kind, state, reader, execution.time)
+  const act = readQueueCommand(kind, state, reader, execution)
   if (act === undefined) {
     outcome.status = STATUS.unsupported
     return false
@@ -119,15 +120,16 @@ export function sendMessage(state: QueueState, message: OutgoingMessage, executi
   }
   const { limit, overflow } = state.settings
   const isFull = state.live.size >= limit + excess
+  const needsRoom = message.isSuccessor !== true
   const isRefused =
-    ((isFull || state.isKeyFull(message.key)) && overflow !== 'drop-oldest') ||
+    (needsRoom && (isFull || state.isKeyFull(message.key)) && overflow !== 'drop-oldest') ||
     (message.deduplication !== '' && state.windows.isFull(excess))
   if (isRefused && mode !== 'apply') {
     outcome.status = STATUS.full
     return false
   }
   if (isCheck) return false
-  if (overflow === 'drop-oldest') state.makeRoom(message.key, time)
+  if (needsRoom && overflow === 'drop-oldest') state.makeRoom(message.key, time)
   outcome.revision = state.send(message, time)
   openWindow(state, message, outcome.revision, time)
   return true
@@ -356,7 +358,7 @@ function readQueueCommand(
   kind: number,
   state: QueueState,
   reader: ByteReader,
-  time: LeaderMicros,
+  { time, end }: CommandExecution,
 ): (() => number) | undefined {
   switch (kind) {
     case QUEUE_COMMAND.configure:
@@ -367,8 +369,12 @@ function readQueueCommand(
     case QUEUE_COMMAND.pause: {
       const isPaused = reader.u8()
       if (isPaused > 1) throw malformed(`the pause of a queue must be 0 or 1, got ${isPaused}`)
+      const { freesKeys } = state.behaviour
+      const key = freesKeys && reader.at < end ? reader.text(KEY_LIMIT_BYTES) : ''
       return () => {
-        state.isPaused = isPaused === 1
+        if (key === '') state.isPaused = isPaused === 1
+        else if (isPaused === 1) state.order.rates.hold(key, time + PAUSE_MS * 1000)
+        if (freesKeys && isPaused === 0) state.order.resume(key)
         return 0
       }
     }

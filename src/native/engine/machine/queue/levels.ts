@@ -3,7 +3,7 @@
  * version did that wrote it, or its replicas would differ. See docs/decisions/0017-log-entries-have-a-level.md.
  */
 
-import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, type Level } from '../../../format/command/level.ts'
+import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 
 export interface QueueBehaviour {
   /** Whether commands may have the flags and rules that version 0.1.0 does not know. */
@@ -36,6 +36,8 @@ export interface QueueBehaviour {
   readonly keepsWindows: boolean
   /** Whether keys can have a limit, and a full queue drops from its largest key. */
   readonly limitsKeys: boolean
+  /** Whether keys can be paused, resuming ends a hold, and a message can be a successor. */
+  readonly freesKeys: boolean
 }
 
 function behaviourOf(isCorrected: boolean, isLossless: boolean): QueueBehaviour {
@@ -56,6 +58,7 @@ function behaviourOf(isCorrected: boolean, isLossless: boolean): QueueBehaviour 
     storesWindows: isLossless,
     keepsWindows: false,
     limitsKeys: false,
+    freesKeys: false,
   }
 }
 
@@ -63,10 +66,12 @@ const VERSION_0_1 = behaviourOf(false, false)
 const VERSION_0_2 = behaviourOf(true, false)
 const VERSION_0_3 = behaviourOf(true, true)
 const VERSION_0_4: QueueBehaviour = { ...VERSION_0_3, keepsWindows: true }
-const PRESENT: QueueBehaviour = { ...VERSION_0_4, limitsKeys: true }
+const VERSION_0_5: QueueBehaviour = { ...VERSION_0_4, limitsKeys: true }
+const PRESENT: QueueBehaviour = { ...VERSION_0_5, freesKeys: true }
 
 export function behaviourAt(level: Level): QueueBehaviour {
-  if (level >= LEVEL_0_5) return PRESENT
+  if (level >= LEVEL_0_6) return PRESENT
+  if (level >= LEVEL_0_5) return VERSION_0_5
   if (level >= LEVEL_0_4) return VERSION_0_4
   if (level >= LEVEL_0_3) return VERSION_0_3
   return level >= LEVEL_0_2 ? VERSION_0_2 : VERSION_0_1

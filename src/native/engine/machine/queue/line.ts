@@ -27,6 +27,7 @@ export class Lines {
   /** The first and the last item of each list, plus one; 0 for an empty list. */
   #heads: Int32Array = new Int32Array(0)
   #tails: Int32Array = new Int32Array(0)
+  #sizes: Int32Array = new Int32Array(0)
   readonly #late: Map<number, Late> = new Map()
 
   constructor(cold?: ColdStore) {
@@ -46,6 +47,11 @@ export class Lines {
     if (capacity <= this.#heads.length) return
     this.#heads = resized(this.#heads, new Int32Array(capacity))
     this.#tails = resized(this.#tails, new Int32Array(capacity))
+    this.#sizes = resized(this.#sizes, new Int32Array(capacity))
+  }
+
+  sizeOf(line: number): number {
+    return this.#sizes[line] ?? 0
   }
 
   isEmpty(line: number): boolean {
@@ -61,6 +67,7 @@ export class Lines {
   }
 
   insert(line: number, item: number, rank: number): void {
+    this.#sizes[line] = this.sizeOf(line) + 1
     const { words, doubles } = this.items.writable(item)
     const at = this.items.startOf(item)
     doubles[(at + FIELD.rank) >>> 1] = rank
@@ -81,6 +88,7 @@ export class Lines {
   }
 
   remove(line: number, item: number): void {
+    this.#sizes[line] = this.sizeOf(line) - 1
     if (this.#late.size > 0 && this.#removeLate(line, item)) return
     const { words } = this.items.readable(item)
     const at = this.items.startOf(item)

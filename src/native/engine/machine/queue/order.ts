@@ -211,6 +211,20 @@ export class DeliveryOrder {
     this.#openThrottled(Number.POSITIVE_INFINITY)
   }
 
+  /** Ends the hold of a key, or with `''` that of the queue. */
+  resume(key: string): void {
+    this.rates.endHold(key)
+    this.#openThrottled(Number.POSITIVE_INFINITY)
+  }
+
+  /** Counts the waiting messages of a key. The first one of its lane may be delayed. */
+  waitingOf(key: string): number {
+    const { keys, lines } = this.#messages
+    const number = keys.find(key)
+    const size = number > NO_KEY ? lines.sizeOf(LANES + number) : 0
+    return size > 0 && this.#messages.has(lines.first(LANES + number), FLAG.delayed) ? size - 1 : size
+  }
+
   /** The highest priority of a message that may be delivered; 0 if there is none. */
   get topPriority(): number {
     return this.#hasPriorities ? Math.max(0, this.#nextPriority(false)) : 0

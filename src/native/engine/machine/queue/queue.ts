@@ -26,7 +26,6 @@ import {
   type Task,
 } from '../table/table.ts'
 import {
-  answerOverview,
   answerPiece,
   answerQuery,
   answerQueues,
@@ -182,8 +181,7 @@ export class QueueTable implements Table, QueueView {
   query(kind: number, reader: ByteReader, reply: ByteWriter): boolean {
     if (kind < QUEUE_QUERY.stats || kind > QUEUE_QUERY.keyPeek) return false
     if (kind === QUEUE_QUERY.queues || kind === QUEUE_QUERY.overview) {
-      const answer = kind === QUEUE_QUERY.queues ? answerQueues : answerOverview
-      answer((after, limit) => this.#queues.page(after, limit), reader, reply)
+      answerQueues(kind, (after, limit) => this.#queues.page(after, limit), reader, reply)
       return true
     }
     const name = reader.text(KEY_LIMIT_BYTES)

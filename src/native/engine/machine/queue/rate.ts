@@ -134,6 +134,11 @@ export class RateLimits {
     this.holds.set(key, Math.max(until, this.holds.untilOf(key)))
   }
 
+  endHold(key: string): void {
+    this.holds.set(key, 0)
+    this.holds.advance(0)
+  }
+
   /** Returns `now` if the limit of this key admits a delivery, or else the earliest time at which it may. */
   opensAt(key: string, now: number): number {
     const free = this.holds.isEmpty ? now : Math.max(now, this.holds.untilOf(key))

@@ -5,7 +5,7 @@ import { CHILDREN_LIMIT, KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
 import { capped, type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { readBody } from '../../../format/command/moved-message.ts'
-import { BOUNDED, DEDUPLICATION_MODES, oneOf, SPREAD } from '../../../format/command/queue.ts'
+import { BOUNDED, DEDUPLICATION_MODES, oneOf, SPREAD, SUCCESSOR } from '../../../format/command/queue.ts'
 import { type CalendarState, timeOf } from '../table/calendar.ts'
 import { beginFlow, type Flow } from './flow.ts'
 import type { QueueBehaviour } from './levels.ts'
@@ -23,6 +23,7 @@ export interface OutgoingMessage extends NewMessage {
   readonly maxDelay: number
   /** Whether the sender does not know that all messages of the queue are in one shard. */
   readonly isSpread?: boolean
+  readonly isSuccessor?: boolean
 }
 
 export function readFlowHead(reader: ByteReader): Flow {
@@ -40,10 +41,10 @@ export function readMessage(
   flow: Flow | undefined,
   { behaviour, calendar }: { readonly behaviour: QueueBehaviour; readonly calendar: CalendarState },
 ): OutgoingMessage {
-  const { hasExtendedFormat, hasOwnLimits } = behaviour
+  const { hasExtendedFormat, hasOwnLimits, freesKeys } = behaviour
   const key = reader.text(KEY_LIMIT_BYTES)
   const flags = reader.u8()
-  if (flags > (hasOwnLimits ? 15 : hasExtendedFormat ? 7 : 3))
+  if (flags > (freesKeys ? 31 : hasOwnLimits ? 15 : hasExtendedFormat ? 7 : 3))
     throw malformed(`a message has flags that this version does not know: ${flags}`)
   const priority = readPriority(reader)
   const due = reader.u53()
@@ -66,5 +67,6 @@ export function readMessage(
     body: readBody(reader),
     flow,
     isSpread: (flags & SPREAD) !== 0,
+    isSuccessor: (flags & SUCCESSOR) !== 0,
   }
 }

@@ -97,11 +97,11 @@ const stats: Command = {
 const pause = commandOf(PAUSE_QUEUE, ON_QUEUE, {
   name: 'queue pause',
   parameters: ['QUEUE'],
-  examples: [['troupe queue pause emails', 'messages can still be sent']],
+  examples: [['troupe queue pause emails --key tenant-7', 'messages can still be sent']],
   notes: ['Handlers that run may finish.'],
-  run: async ({ perform, subject: queue }) => {
+  run: async ({ perform, subject: queue, input }) => {
     await perform()
-    return { json: { queue: queue.name, isPaused: true }, text: 'paused' }
+    return { json: { ...input, queue: queue.name, isPaused: true }, text: 'paused' }
   },
 })
 
@@ -109,10 +109,10 @@ const resume = commandOf(RESUME_QUEUE, ON_QUEUE, {
   name: 'queue resume',
   parameters: ['QUEUE'],
   examples: [['troupe queue resume emails', 'after a pause']],
-  notes: [],
-  run: async ({ perform, subject: queue }) => {
+  notes: [`Without --key, the holds of single keys stay. 'troupe queue stats' lists them.`],
+  run: async ({ perform, subject: queue, input }) => {
     await perform()
-    return { json: { queue: queue.name, isPaused: false }, text: 'resumed' }
+    return { json: { ...input, queue: queue.name, isPaused: false }, text: 'resumed' }
   },
 })
 
@@ -185,24 +185,32 @@ function rowOf(queue: NamedQueueStats): readonly string[] {
   return [name, ...[waiting, delayed, leased, dead].map(String), oldest, workers, stateOf(queue)]
 }
 
-function stateOf({ isPaused, isFull, waiting, consumers, unknown = [] }: NamedQueueStats): string {
+function stateOf({ isPaused, isFull, waiting, consumers, holds, unknown = [] }: NamedQueueStats): string {
   if (isPaused) return 'paused'
+  if (holds?.[0]?.key === '') return 'held'
   if (isFull === true) return 'full'
-  return waiting > 0 && consumers.length === 0 && !unknown.includes('consumers') ? 'no workers' : 'open'
+  if (waiting > 0 && consumers.length === 0 && !unknown.includes('consumers')) return 'no workers'
+  return holds === undefined ? 'open' : 'keys held'
 }
 
 function statsText(found: QueueStats): string[] {
   const { waiting, delayed, leased, dead, isPaused, oldestWaitingMs, consumers, unknown = [] } = found
   const oldest =
     waiting === 0 || unknown.includes('oldestWaitingMs') ? '' : ` (the oldest for ${elapsed(oldestWaitingMs)})`
-  const paused = isPaused ? ', paused' : ''
+  const paused = `${found.held === undefined ? '' : `; ${found.held} held`}${isPaused ? ', paused' : ''}`
   const workers = consumers.map(({ consumer, unsettled, lastPollMs, oldestUnsettledMs }) => {
     const held = unsettled === 0 ? '' : `, the oldest for ${elapsed(oldestUnsettledMs)}`
     return row(consumer, `${unsettled} unsettled${held}`, `last poll ${elapsed(lastPollMs)} ago`)
   })
   const head = `${waiting} waiting${oldest}, ${delayed} delayed, ${leased} under way, ${dead} dead${paused}`
-  if (unknown.includes('consumers')) return [head, 'the engine does not tell the workers']
-  return [head, ...(workers.length === 0 ? ['no workers'] : workers)]
+  const holds = (found.holds ?? []).map(({ key, until }) =>
+    row(
+      key === '' ? 'the queue' : `key ${key}`,
+      until === undefined ? 'paused' : `held until ${new Date(until).toISOString()}`,
+    ),
+  )
+  if (unknown.includes('consumers')) return [head, ...holds, 'the engine does not tell the workers']
+  return [head, ...holds, ...(workers.length === 0 ? ['no workers'] : workers)]
 }
 
 /** Runs `work` on dead letters, prints its progress, and returns the number of dead letters that it has changed. */

@@ -1,21 +1,14 @@
 /** Declares the answers that describe queues and their messages. */
 
+import type { QueueStats } from '../../../../contract/facet/queue-admin.ts'
 import type { ConsumerStatus } from '../../../../contract/model/status.ts'
 import type { Changed, JsonValue, Page, Warned } from './basic.ts'
 import type { ScheduleItem } from './schedules.ts'
 
 /** An item of `GET /api/queues`, whose answer is a `Page`. */
-export interface QueueItem {
+export interface QueueItem extends Omit<QueueStats, 'consumers'> {
   readonly queue: string
-  readonly waiting: number
-  readonly delayed: number
-  readonly leased: number
-  readonly dead: number
-  readonly isPaused: boolean
-  readonly oldestWaitingMs: number
   readonly consumers: number
-  /** The figures that the engine does not tell. Do not rely on their values. */
-  readonly unknown?: readonly ('oldestWaitingMs' | 'consumers')[]
 }
 
 /** An item of `GET /api/messages?queue=…&state=…`. */

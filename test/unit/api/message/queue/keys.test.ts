@@ -33,7 +33,7 @@ test('an engine that knows no keys lists the messages of a key, and refuses to c
   }).queue(defineQueue('q'))
   for (const value of ['b1', 'b2', 'a1', 'b3', 'a2', 'a3']) await queue.send(value, { key: value.charAt(0) })
   expect((await all(queue.peek({ key: 'a', limit: 2 }))).map(({ value }) => value)).toEqual(['a1', 'a2'])
-  await expect(queue.stats({ key: 'a' })).rejects.toThrow('cannot count or purge the messages of one key')
+  await expect(queue.stats({ key: 'a' })).rejects.toThrow('cannot count, pause or purge the messages of one key')
   await expect(queue.purge('all', { key: 'a' })).rejects.toMatchObject({ code: 'UNSUPPORTED' })
   expect((await queue.stats()).waiting).toBe(6)
 })

@@ -45,6 +45,18 @@ describe.each(['purge?queue=jobs&what=dead', 'redrive?queue=jobs'])('POST /api/q
   })
 })
 
+test('a client pauses and resumes one key, and sees its hold', async () => {
+  await get('POST /api/messages', JOBS, { value: 1, key: 'ann' })
+  await get('POST /api/queue/pause', `${JOBS}&key=ann`)
+  const held = { isPaused: false, held: 1, holds: [{ key: 'ann' }] }
+  expect(await get('GET /api/queue', JOBS)).toMatchObject(held)
+  expect(await get('GET /api/queues', '')).toMatchObject({ items: [held] })
+  expect(await ask(`POST /api/queue/pause${JOBS}&key=`)).toMatchObject(refusal(400, '`key`'))
+  expect(await receive()).toEqual([])
+  await get('POST /api/queue/resume', `${JOBS}&key=ann`)
+  expect(await receive()).toHaveLength(1)
+})
+
 test('a date in seconds is refused', async () => {
   const answer = await ask(`POST /api/messages${JOBS}`, { body: { value: 1, at: 1_900_000_000 } })
   expect(answer).toMatchObject(refusal(400, 'multiply seconds by 1000'))

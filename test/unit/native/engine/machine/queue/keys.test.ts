@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest'
 import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
-import { LEVEL, LEVEL_0_4 } from '../../../../../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_4, LEVEL_0_5 } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeSettings,
   decodeSettingsAnswer,
   encodeHold,
   encodeMove,
+  encodePause,
   encodeQueueQuery,
   QUEUE_COMMAND,
   QUEUE_QUERY,
@@ -97,4 +98,27 @@ test.each([
     expect([...each.work(), ...meanwhile]).toEqual(['a', 'b'])
     expect(each.shard.dueAt).toBe(Number.POSITIVE_INFINITY)
   }
+})
+
+const pausing = (isPaused: boolean, key: string) =>
+  command(QUEUE_COMMAND.pause, (writer) => encodePause(writer, QUEUE, isPaused, key))
+
+test('a paused key outlasts a snapshot, and leaves nothing behind once it is resumed', () => {
+  const machine = new TestShard(LEVEL)
+  machine.ok(pausing(true, 'a'))
+  for (const each of [machine, machine.copy()]) {
+    for (const key of ['a', 'b']) each.send(key, { key })
+    each.pass(1000 * 86_400_000)
+    expect(each.work()).toEqual(['b'])
+    each.ok(pausing(false, 'a'))
+    expect(each.work()).toEqual(['a'])
+    expect(each.shard.dueAt).toBe(Number.POSITIVE_INFINITY)
+  }
+})
+
+test('in a log of version 0.5.0, resuming ends no hold, and a pause has no key', () => {
+  const machine = new TestShard(LEVEL_0_5)
+  machine.send('a')
+  const statuses = machine.do(holding('', 1000), pausing(false, ''), pausing(true, 'a')).map(({ status }) => status)
+  expect([statuses, machine.work()]).toEqual([['ok', 'ok', 'malformed'], []])
 })

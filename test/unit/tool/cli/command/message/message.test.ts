@@ -5,6 +5,7 @@ import { required } from '../../../../../../src/base/assert.ts'
 import { mapStream } from '../../../../../../src/call/map-stream.ts'
 import { batchLost } from '../../../../../../src/contract/errors.ts'
 import { defineQueue, defineTopic, fixedDelay, memoryDriver } from '../../../../../../src/entry/index.ts'
+import { slowDown } from '../../../../../../src/platform/handler/slow-down.ts'
 import { run } from '../../../../../../src/tool/cli/run.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
@@ -107,6 +108,21 @@ describe('the commands that manage queues', () => {
     expect(terminal.out[0]).toMatch(/emails +1 +0 +0 +0 +\d+ ms +0 +no workers/)
     expect(await terminal.run('queue purge emails')).toBe(0)
     expect(terminal.out).toEqual(['1 removed'])
+  })
+
+  test('`queue stats` lists the holds, and `queue resume --key` ends one', async () => {
+    const terminal = new FakeTerminal()
+    for (const key of ['ann', 'bob']) await terminal.run(`queue send emails hi --key ${key}`)
+    await terminal.run('queue pause emails --key ann')
+    for await (const message of terminal.troupe.queue(defineQueue('emails')).receive()) {
+      await message.retry(slowDown('1h'))
+      break
+    }
+    await terminal.run('queue stats emails')
+    expect(terminal.out.join('\n')).toMatch(/; 2 held\nkey ann\s+paused\nkey bob\s+held until \d{4}-/)
+    await terminal.run('queue resume emails --key bob')
+    await terminal.run('queue stats emails --json')
+    expect(JSON.parse(terminal.out.join(''))).toMatchObject({ isPaused: false, held: 1, holds: [{ key: 'ann' }] })
   })
 
   test('with --key, `queue stats`, `peek` and `purge` concern only the messages of that key', async () => {
