@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { defineQueue, defineTopic, defineWorkflow, nextFirings, type Troupe } from '../../../../src/entry/index.ts'
+import { writeAs } from '../workflow/former.ts'
 import { all, Stage } from '../workflow/stage.ts'
 import { openWorld } from './world.ts'
 
@@ -73,8 +74,9 @@ test('a run that has passed a sleep until a date in seconds under an earlier ver
   // A duration with the same end leaves the history that the date has left in version 0.5.0.
   const [earlier, workflow] = [sleeping((now) => 1_800_000_000 - now), sleeping(() => new Date(1_800_000_000))]
   const stage = new Stage()
+  writeAs(stage, '0.5.0')
+  const { id } = await stage.start(stage.open(), earlier)
   const first = stage.open(earlier)
-  const { id } = await stage.start(first, earlier)
   await stage.world.pass(1000)
   await stage.world.until(first.close())
   const run = stage.open(workflow).workflow(workflow).run(id)
