@@ -27,6 +27,7 @@ import {
   isInert,
   type NewRecord,
   type OutcomeType,
+  RULES_0_6,
   recordsOf,
   type StreamEntry,
 } from '../history/record.ts'
@@ -318,8 +319,8 @@ export class Execution {
 
   #serveStep(call: Call, work: Work, survey: Survey): void {
     const { cancellation } = call.scope
-    // An attempt that a crash has interrupted runs again, unless nothing could come of its result.
-    const isRepeated = call.mayHaveBegun && (cancellation === undefined || work.undo !== undefined)
+    // An attempt that a crash has interrupted runs again. New runs skip it if nothing could come of its result.
+    const isRepeated = call.mayHaveBegun && (!cancellation || work.undo !== undefined || this.history.rules < RULES_0_6)
     if (call.isBusy) survey.isActive = true
     else if (this.replay.stopOf(call) !== undefined && !(isRepeated && this.#hasPlace(call)))
       this.#during(call, this.#giveUp(call))

@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
-import { begunBy } from './former.ts'
+import { begunBy, writeAs } from './former.ts'
 import { Stage, statesOf } from './stage.ts'
 
 const allOf = (...members: Promise<unknown>[]) => Promise.all(members)
@@ -199,4 +199,23 @@ test('a race does not make a `Promise.all` beside it lose', async () => {
   await stage.world.pass(50)
   for (const value of [1, 2]) await stage.tell(run.signal('go', value))
   expect(await stage.result(run)).toEqual([[1], [2]])
+})
+
+test('an interrupted step without an `undo` runs again, although its scope is cancelled by then', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    const slow = () => stage.done.push('begins') && stage.world.sleep(100_000)
+    const scope = run.scope((own) => own.step('slow', slow))
+    await run.signal('stop')
+    scope.cancel()
+    await scope.catch(() => {})
+  })
+  writeAs(stage, '0.5.0')
+  const run = await stage.start(stage.open(), flow)
+  const first = stage.open(flow)
+  await stage.world.pass(10)
+  await stage.tell(first.close())
+  await stage.tell(run.signal('stop'))
+  stage.open(flow)
+  await stage.result(run)
+  expect(stage.done).toEqual(['begins', 'begins'])
 })
