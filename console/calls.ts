@@ -34,6 +34,7 @@ const RUN_EVENTS: Partial<Record<RunEventItem['type'], string>> = {
   resume: 'resumed',
   recovered: 'moved to another program',
   fork: 'forked',
+  retried: 'retried',
   end: 'ended',
 }
 const OUTCOMES: Partial<Record<RunEventItem['type'], Call['outcome']>> = {

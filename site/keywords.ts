@@ -175,7 +175,8 @@ export const KEYWORDS: Readonly<Record<string, Readonly<Record<string, string>>>
     'cancel-kill-or-resume-a-run': 'cancel, stop or pause a running workflow',
     'deploy-new-code': 'versioning; patch; change the code of a running workflow',
     'find-runs': 'list, search or describe workflows; history; start time',
-    'restart-a-run-from-a-step': 'reset, rerun or retry a failed workflow',
+    'restart-a-run-from-a-step': 'reset or rerun a workflow',
+    'retry-failed-runs': 'retry or redrive failed workflows in bulk after an outage',
   },
   'guide/workflows/starts-and-limits': {
     'start-runs-on-a-schedule': 'periodic or cron workflow',

@@ -10,7 +10,7 @@ import { type ApiError, call } from '../api/request.ts'
 import { count, counted } from '../number.ts'
 import { announce } from './announce.tsx'
 import { Failed } from './failure.tsx'
-import { Task, useTasks } from './tasks.tsx'
+import { Task, type TaskPlace, useTasks } from './tasks.tsx'
 import { Fact } from './text.tsx'
 
 export interface Action {
@@ -186,8 +186,8 @@ interface ProgressProps {
 
 /** Follows the task in which the server does the rest of an action. */
 function Progress({ action, id, finish }: ProgressProps): VNode {
-  const queue = `${action.query.queue}`
-  const task = useTasks(queue).answer?.items.find((item) => item.id === id)
+  const { queue, workflow } = action.query as TaskPlace
+  const task = useTasks({ queue, workflow }).answer?.items.find((item) => item.id === id)
   useEffect(() => {
     if (task?.state === 'done') finish(action.done(task.changed))
     if (task?.state === 'stopped') finish(`Stopped. ${action.done(task.changed)}`)
@@ -196,7 +196,7 @@ function Progress({ action, id, finish }: ProgressProps): VNode {
     return <p class="note">Waiting for the node of this action. If it has stopped, repeat the action.</p>
   return (
     <>
-      <Task queue={queue} task={task} />
+      <Task queue={queue} workflow={workflow} task={task} />
       {task.state === 'running' && <p class="note">The action goes on if you close this dialog or the page.</p>}
     </>
   )

@@ -33,6 +33,7 @@ const CONTENTS: Partial<Record<RunEventItem['type'], string>> = {
   update: 'Input',
   answer: 'Answer',
   fork: 'Origin',
+  retried: 'Former error',
   cancel: 'Reason',
   end: 'Outcome',
 }

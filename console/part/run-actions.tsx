@@ -76,35 +76,55 @@ const BY_LABEL = [
   ['Delete', 'deleted', 'The finished runs and their histories are deleted. Unfinished runs stay.'],
 ] as const
 
-type Selection = Readonly<Record<'workflow' | 'state' | 'from' | 'until', string | undefined> & Record<'label', string>>
+const RETRYING: Omit<Action, 'facts' | 'query'> = {
+  label: 'Retry these runs',
+  question: 'Retry these runs?',
+  path: 'runs/retry',
+  asks: [
+    { label: 'Only with this error code or status, such as 503', name: 'code', pattern: /^/ },
+    { label: 'Runs per second', name: 'rate', first: '100', pattern: /^[1-9]\d*$/ },
+  ],
+  dismissal: 'Leave the runs',
+  done: (changed) => `${counted(changed, 'run')} retried.`,
+}
+const RETRY_EFFECT = 'Failed runs go on, and repeat only their failed and undone steps. Waiting steps try now.'
+
+type Selection = Readonly<Record<'workflow' | 'state' | 'from' | 'until' | 'label', string | undefined>>
 
 /** The actions on all runs that fit the filters of a list, also those on its other pages. */
-export function LabelActions({ selection }: { readonly selection: Selection }): VNode {
+export function SelectionActions({ selection }: { readonly selection: Selection }): VNode {
   const { workflow, label, state, from, until } = selection
+  const isDisabled = !isGranted('admin', 'workflow', workflow ?? '')
   const facts = {
     Workflow: workflow || 'all',
-    Label: label,
+    ...(label && { Label: label }),
     ...(state && { State: state }),
     ...((from || until) && { Started: 'in the chosen period' }),
   }
   return (
     <div class="buttons">
-      {BY_LABEL.map(([verb, participle, effect]) => (
-        <ActionButton
-          key={verb}
-          isDisabled={!isGranted('admin', 'workflow', workflow ?? '')}
-          action={{
-            label: `${verb} these runs`,
-            question: `${verb} the runs with this label?`,
-            facts: { ...facts, Effect: effect },
-            path: `runs/${verb.toLowerCase()}`,
-            query: selection,
-            dismissal: 'Leave the runs',
-            done: (changed) => `${counted(changed, 'run')} ${participle}.`,
-            ...(verb !== 'Resume' && { confirm: label, isDangerous: true }),
-          }}
-        />
-      ))}
+      <ActionButton
+        isHidden={!!state && !['failed', 'running', 'waiting'].includes(state)}
+        isDisabled={isDisabled}
+        action={{ ...RETRYING, facts: { ...facts, Effect: RETRY_EFFECT }, query: { ...selection, background: true } }}
+      />
+      {label !== undefined &&
+        BY_LABEL.map(([verb, participle, effect]) => (
+          <ActionButton
+            key={verb}
+            isDisabled={isDisabled}
+            action={{
+              label: `${verb} these runs`,
+              question: `${verb} the runs with this label?`,
+              facts: { ...facts, Effect: effect },
+              path: `runs/${verb.toLowerCase()}`,
+              query: selection,
+              dismissal: 'Leave the runs',
+              done: (changed) => `${counted(changed, 'run')} ${participle}.`,
+              ...(verb !== 'Resume' && { confirm: label, isDangerous: true }),
+            }}
+          />
+        ))}
     </div>
   )
 }

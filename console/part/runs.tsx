@@ -11,9 +11,10 @@ import { codesOf } from './error-text.tsx'
 import { Failed, Missing } from './failure.tsx'
 import { Choice, Filter, Menu, TimeFilter } from './filter.tsx'
 import { PageButtons } from './page-buttons.tsx'
-import { LabelActions } from './run-actions.tsx'
+import { SelectionActions } from './run-actions.tsx'
 import { capitalized, hasEnded, RUN_STATES, RunLink, StateOfRun } from './run-state.tsx'
 import { type Column, Table } from './table.tsx'
+import { Tasks } from './tasks.tsx'
 import { Empty, Time } from './text.tsx'
 
 const LIMIT = 50
@@ -46,7 +47,10 @@ export function Runs({ names }: { readonly names: readonly string[] }): VNode {
         <Filter name="label" label="Label" />
       </div>
       {typed !== '' && label === undefined && <Empty>To filter by a label, write it as name=value.</Empty>}
-      {label !== undefined && <LabelActions selection={{ workflow: name, state, label, from, until }} />}
+      {(typed === '' ? !!(workflow || from || until) : label !== undefined) && (
+        <SelectionActions selection={{ workflow: label === undefined ? workflow : name, state, label, from, until }} />
+      )}
+      <Tasks workflow={label === undefined ? workflow : name} />
       {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer === undefined ? (
         <Missing error={error} />

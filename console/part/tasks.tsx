@@ -11,7 +11,7 @@ import { count, counted } from '../number.ts'
 import { Failed } from './failure.tsx'
 import { State, Time, type Tone } from './text.tsx'
 
-const TITLES = { redrive: 'Sending back', move: 'Moving', purge: 'Removing' } as const
+const TITLES = { redrive: 'Sending back', move: 'Moving', purge: 'Removing', retry: 'Retrying' } as const
 const TONES: Readonly<Record<TaskItem['state'], Tone>> = {
   running: 'good',
   done: 'quiet',
@@ -19,38 +19,41 @@ const TONES: Readonly<Record<TaskItem['state'], Tone>> = {
   failed: 'bad',
 }
 
-export function useTasks(queue: string | undefined): Live<TasksAnswer> {
-  return useLive<TasksAnswer>(queue === undefined ? undefined : `tasks?${queryText({ queue })}`)
+/** A task without a queue retries runs: those of one workflow, or of all. */
+export type TaskPlace = Readonly<Partial<Record<'queue' | 'workflow', string | undefined>>>
+
+export function useTasks({ queue, workflow }: TaskPlace): Live<TasksAnswer> {
+  return useLive<TasksAnswer>(`${queue === undefined ? 'runs/' : ''}tasks?${queryText({ queue, workflow })}`)
 }
 
-export function Tasks({ queue }: { readonly queue: string }): VNode {
-  const items = useTasks(queue).answer?.items ?? []
+export function Tasks(place: TaskPlace): VNode {
+  const items = useTasks(place).answer?.items ?? []
   return (
     <>
       {items.map((task) => (
-        <Task key={task.id} queue={queue} task={task} />
+        <Task key={task.id} {...place} task={task} />
       ))}
     </>
   )
 }
 
-export function Task({ queue, task }: { readonly queue: string; readonly task: TaskItem }): VNode {
+export function Task({ queue, workflow, task }: TaskPlace & { readonly task: TaskItem }): VNode {
   const { id, action, state, changed, total, startedAt } = task
   const [error, setError] = useState<ApiError>()
-  const stop = (): void => void call('POST', 'task/stop', { queue, id }).catch(setError)
+  const [path, noun] = queue === undefined ? ['runs/task/stop', 'run'] : ['task/stop', 'message']
+  const stop = (): void => void call('POST', path, { queue, workflow, id }).catch(setError)
+  const mayStop = isGranted('admin', queue === undefined ? 'workflow' : 'queue', queue ?? workflow ?? '')
   const failure = task.error ?? error
   return (
     <>
       <div class="task">
         <b>{TITLES[action]}</b>
         <State tone={TONES[state]}>{state}</State>
-        <span>
-          {total === undefined ? counted(changed, 'message') : `${count(changed)} of ${counted(total, 'message')}`}
-        </span>
+        <span>{total === undefined ? counted(changed, noun) : `${count(changed)} of ${counted(total, noun)}`}</span>
         {state === 'running' ? (
           <>
             <progress aria-label={TITLES[action]} {...(total === undefined ? {} : { max: total, value: changed })} />
-            <button type="button" disabled={!isGranted('admin', 'queue', queue)} onClick={stop}>
+            <button type="button" disabled={!mayStop} onClick={stop}>
               Stop
             </button>
           </>

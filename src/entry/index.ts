@@ -257,6 +257,7 @@ export type {
   RunFilter,
   RunHandle,
   RunListOptions,
+  RunRetryOptions,
   RunSelection,
   RunSignalOptions,
   RunState,

@@ -35,6 +35,13 @@ const refund = defineWorkflow('refund', async (run) => {
   throw new Error('sold out')
 })
 
+const invoice = defineWorkflow('invoice', (run) =>
+  run.step('send', () => isMailUp || Promise.reject(Object.assign(new Error('no mail'), { status: 503 })), {
+    maxAttempts: 1,
+  }),
+)
+let isMailUp = false
+
 const bulk = defineWorkflow('bulk', async (run) => {
   for (let done = 0; done < MANY; done += 500)
     await Promise.all(Array.from({ length: 500 }, () => run.step('copy', () => undefined)))
@@ -78,7 +85,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     site = await Site.open(1)
     troupe = await open({
       connect: site.cluster.addresses,
-      workflows: [order, parcel, sender, refund, bulk, rounds, voucher],
+      workflows: [order, parcel, sender, refund, bulk, rounds, voucher, invoice],
     })
     page = await site.visit('workflows')
     page.setDefaultTimeout(TIMEOUT_MS)
@@ -221,6 +228,22 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     await button('Kill').click()
     await confirm('Kill', 'The run is killed.')
     expect(await killed.status()).toMatchObject({ state: 'killed' })
+  })
+
+  test('the console retries the failed runs of a workflow, and shows the progress', async () => {
+    const runs = await Promise.all([1, 2, 3].map((id) => troupe.workflow(invoice).start(undefined, { id: `${id}` })))
+    await Promise.allSettled(runs.map((run) => run.result()))
+    isMailUp = true
+    await go('workflows?name=invoice')
+    await button('Retry these runs').click()
+    await page.getByLabel('error code').fill('503')
+    await page.getByLabel('Runs per second').fill('1')
+    await confirm('Retry these runs', '3 runs retried.')
+    await seen('Retrying')
+    expect(await Promise.all(runs.map((run) => run.result()))).toEqual([true, true, true])
+    await go('run?workflow=invoice&id=1')
+    await seen('retried')
+    for (const run of runs) await run.delete()
   })
 
   test('the console kills and deletes the runs with a label, and deletes one finished run', async () => {

@@ -2,10 +2,11 @@
 
 import { handlerFailure } from '../../api/message/failure-record.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
-import type { RunAction } from '../../api/workflow/call/by-label.ts'
+import type { RunAction } from '../../api/workflow/call/many-runs.ts'
 import type {
   RunHandle,
   RunListOptions,
+  RunRetryOptions,
   RunState,
   RunStreamEntry,
   RunSummary,
@@ -19,6 +20,7 @@ import type { CallOptions } from '../../contract/contract.ts'
 import {
   type Field,
   type FieldsOf,
+  filled,
   type Given,
   integer,
   optionalInteger,
@@ -38,12 +40,14 @@ type Filter = { readonly workflow?: string; readonly state?: readonly RunState[]
 type Search = Filter & Labelled & Pick<RunListOptions, 'from' | 'until'>
 type Forking = Labelled & { readonly from: string; readonly count?: number; readonly newId?: string }
 type Named = { readonly name: string }
+type Retry = Search & { readonly code?: string; readonly rate?: number }
 type Repeatable = Named & { readonly deduplicate?: string }
 
 /** Resolves with false if the state of the run leaves nothing to do. */
 export type RunOrder = Operation<OnRun, object, Promise<boolean>>
 
-export type RunsOrder = Operation<Lister, Search, Promise<{ readonly changed: number; readonly remaining?: number }>>
+export type ChangedRuns = { readonly changed: number; readonly remaining?: number }
+export type RunsOrder = Operation<Lister, Search, Promise<ChangedRuns>>
 
 const NEW_ID = optionalText('The id of the new run. Default: a random one.', 'ID')
 const FILTER: FieldsOf<Filter> = {
@@ -134,6 +138,18 @@ export const CANCEL_RUNS: RunsOrder = orderAll('cancel', 'cancel the unfinished 
 export const KILL_RUNS: RunsOrder = orderAll('kill', 'kill the unfinished runs that have some labels')
 export const RESUME_RUNS: RunsOrder = orderAll('resume', 'resume the paused and stuck runs that have some labels')
 export const DELETE_RUNS: RunsOrder = orderAll('delete', 'delete the finished runs that have some labels')
+
+export const RETRY_RUNS: Operation<Lister, Retry, Promise<ChangedRuns>, Pick<RunRetryOptions, 'onProgress'>> = {
+  summary: 'let failed runs go on from their failed step, and let waiting steps try now',
+  fields: {
+    ...CANCEL_RUNS.fields,
+    code: filled(optionalText('Only runs whose error has this code or status, such as ECONNRESET or 503.', 'CODE')),
+    rate: optionalInteger('Retry at most so many runs per second.', 1),
+  },
+  call: async ({ workflows }, { label, rate: limit, ...options }) => ({
+    changed: await workflows.retry({ ...options, labels: label, ...(limit && { rate: { limit, per: 1000 } }) }),
+  }),
+}
 
 function orderAll(method: RunAction, summary: string): RunsOrder {
   return {

@@ -92,19 +92,25 @@ function mayBeGone(name: string, id: string): TroupeError {
   return new TroupeError('OUTCOME_UNKNOWN', message, { details: { operationId: UNKNOWABLE_OPERATION, id } })
 }
 
-/** Returns the first step before `end` that the run has undone after it. Of the steps with one name, the latest are undone first. */
-function undoneOf(records: readonly HistoryRecord[], end: number): string | undefined {
+/** Returns the steps that the run has undone after `end`. Of the steps with one name, the latest are undone first. */
+export function undoneOf(records: readonly HistoryRecord[], end: number): HistoryRecord<'done'>[] {
   const undos = new Map<string, number[]>()
-  let first: string | undefined
+  const steps: HistoryRecord<'done'>[] = []
   for (const [at, record] of [...records.entries()].reverse()) {
     if (record.type !== 'done') continue
     const { kind, name } = parseCall(record.call)
     const later = undos.get(name) ?? []
     undos.set(name, later)
     if (kind === 'undo') later.push(at)
-    else if (kind === 'step' && (later.pop() ?? 0) > end && at < end) first = record.call
+    else if (kind === 'step' && (later.pop() ?? 0) > end) steps.push(record)
   }
-  return first
+  return steps.reverse()
+}
+
+export function copyOf(record: HistoryRecord): HistoryRecord | [] {
+  // The code has begun with the permit of its run. The id tells that permit from the one which the copy needs.
+  if (record.type === 'permit' && record.call === RUN_TICKET) return { ...record, id: 1 }
+  return record.type === 'start' || isInert(record) || isCounted(record) ? record : []
 }
 
 /** The fork gets the results and signals before the step. It makes the unfinished steps again, from their first attempt. */
@@ -120,7 +126,7 @@ function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name
   const before = records.slice(0, end)
   if (before.some(({ type }) => type === 'cancel'))
     throw invalidArgument(`${name} was cancelled before step '${from}': fork from an earlier step`)
-  const undone = undoneOf(records, end)
+  const undone = undoneOf(records, end).find((step) => before.includes(step))?.call
   if (undone !== undefined)
     throw invalidArgument(
       `${name} has undone ${callTitle(undone)}, which a fork would count as done: fork from that step`,
@@ -137,11 +143,9 @@ function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name
     const { type } = record
     // A wait that has begun together with the step begins again with it.
     if (type === 'rules' || (type === 'wait' && at > lastEvent)) return []
-    // The code has begun with the permit of its run. The id tells that permit from the one which the fork needs.
-    if (type === 'permit' && record.call === RUN_TICKET) return { ...record, id: 1 }
     if (type === 'spawn' || type === 'adopt')
       return finished.has(record.call) || !lost.has(record.call) ? { ...record, type: 'adopt' } : []
-    return type === 'start' || isInert(record) || isCounted(record) ? record : []
+    return copyOf(record)
   })
   // A signal that is on its way must not be sent again.
   const sent = recordsOf(before, 'sent').filter(({ call }) => !finished.has(call) && !lost.has(call))

@@ -82,6 +82,7 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
       case 'end':
         return content(record.value, record.type === 'end' && record.state !== 'completed')
       case 'cancel':
+      case 'retried':
         return content(record.error, true)
       case 'fork':
       case 'debt':
@@ -102,7 +103,8 @@ function attemptsIfStopped(error: unknown, isStoppedChild: boolean): number | un
   return isTroupeError(error, 'CANCELLED') ? (isStoppedChild ? 0 : error.details.attempts) : undefined
 }
 
-function callOf({ call, attempt, began }: { call: string; attempt?: number; began?: number }): object {
+function callOf({ call, attempt, ...times }: { call: string; attempt?: number; at: number; began?: number }): object {
+  const began = Math.min(times.began ?? 0, times.at)
   const { kind, name, count } = parseCall(call)
   return { kind, name: name || undefined, count, attempt: attempt || undefined, began: began || undefined }
 }

@@ -23,6 +23,7 @@ import { LargeValues } from '../large/values.ts'
 import { Gate, stalledGates } from '../owner/gate.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
+import { retryChild } from './retry.ts'
 
 const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
 const TICK_EVERY_MS: Millis = 5000
@@ -91,6 +92,7 @@ export class MailWorker {
     if (mail.type === 'outcome') await new LargeValues(this.#commander.store).adopt(mail.value, mail.parent)
     if (mail.type === 'signal' || mail.type === 'outcome')
       return this.#deliver(key, { ...mail, sentAt: Math.floor(sentAt) }, context)
+    if (mail.type === 'start' && mail.isAdopted === true) await retryChild(this.#commander, key, mail)
     const age = this.#parts.engineClock.wallTime() - sentAt
     if (age < DELAYED_MS || !(await this.#stopOrphan(key, mail))) await this.#deliver(key, mail, context)
   }

@@ -14,7 +14,7 @@ import { defineEntity } from '../../entity/definition/define.ts'
 import type { EntityDefinition } from '../../entity/definition/entity.ts'
 import { checkWorkflowName } from '../definition/define.ts'
 import type {
-  RunSelection,
+  RunRetryOptions,
   TroupeWorkflow,
   TroupeWorkflows,
   WorkflowSummary,
@@ -28,12 +28,12 @@ import type { Resident } from '../owner/resident.ts'
 import { AWAIT_END, COMMAND, type ShardPorts, ShardRuns } from '../owner/shard-runs.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import { RunObserver } from '../run/observer.ts'
-import { ByLabel, type RunAction } from './by-label.ts'
 import { Commander, type Owners } from './commander.ts'
 import { dueRuns } from './due-runs.ts'
 import { WorkflowHandle } from './handle.ts'
 import { checkEngine, countRuns, listRuns, watchRuns, workflowNames } from './list.ts'
 import { MailWorker } from './mail-worker.ts'
+import { type Action, ManyRuns } from './many-runs.ts'
 import { countStarts, workflowsWithQueues } from './waiting-starts.ts'
 
 /** The name under which the programs join each other. */
@@ -147,13 +147,14 @@ export function workflowCalls(parts: WorkflowParts, workflows: () => Workflows):
       if (!names.has(name) && (await countStarts(parts, name, options)) > 0) names.add(name)
     return Promise.all([...names].sort().map(summaryOf))
   }
-  const byLabel = (action: RunAction, given: RunSelection): ByLabel =>
-    new ByLabel(parts, (name) => workflows().commanderOf(name), action, given)
+  const many = (action: Action, given: RunRetryOptions): ManyRuns =>
+    new ManyRuns(parts, (name) => workflows().commanderOf(name), action, given)
   return {
-    cancel: async (options) => byLabel('cancel', options).order(),
-    kill: async (options) => byLabel('kill', options).order(),
-    resume: async (options) => byLabel('resume', options).order(),
-    delete: async (options) => byLabel('delete', options).delete(),
+    cancel: async (options) => many('cancel', options).order(),
+    kill: async (options) => many('kill', options).order(),
+    resume: async (options) => many('resume', options).order(),
+    retry: async (options) => many('retry', options).order(options.onProgress),
+    delete: async (options) => many('delete', options).delete(),
     list: (options = NO_OPTIONS) => ({ [Symbol.asyncIterator]: () => listRuns(parts, options) }),
     watch: (options = NO_OPTIONS) => watchRuns(parts, options),
     summary,

@@ -4,6 +4,7 @@ import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { FailureRecord } from '../../message/failure-record.ts'
+import type { QueueRate } from '../../message/queue.ts'
 import type { RunRequest } from './request.ts'
 import type { AnySignals, RunLabels } from './workflow.ts'
 
@@ -68,7 +69,8 @@ export interface RunEvent {
    * The kind of the event. `'done'`, `'retry'` and `'failed'` end an attempt or a wait: `'retry'` is a failure that
    * another attempt follows. `'spawn'` starts a child. `'recovered'`: another program has taken the run over.
    * `'answer'` ends an `'update'`. `'fork'` follows the events that a fork has copied. `'cancelled'` ends a step or a
-   * child that was stopped, such as the loser of a race. `'race'` is the decision of a `run.race`.
+   * child that was stopped, such as the loser of a race. `'race'` is the decision of a `run.race`. `'retried'` has
+   * the error with which the run had failed.
    */
   readonly type:
     | 'start'
@@ -86,6 +88,7 @@ export interface RunEvent {
     | 'update'
     | 'answer'
     | 'fork'
+    | 'retried'
   /** When the event happened. */
   readonly at: WallMillis
   /** The call of the code to which the event belongs. */
@@ -276,6 +279,16 @@ export interface RunSelection extends Omit<RunListOptions, 'labels' | 'after' | 
   readonly labels: RunLabels
 }
 
+/** Options of `workflows.retry`. Give at least one of `workflow`, `labels`, `from`, `until` and `code`. */
+export interface RunRetryOptions extends Partial<RunSelection> {
+  /** Only the runs whose error has this `code` or `status`, such as `'ECONNRESET'` or `'503'`. */
+  readonly code?: string
+  /** Retries at most `limit` runs in each period, evenly spread. Default: no limit. */
+  readonly rate?: QueueRate
+  /** Called after each run, with the numbers of the retried runs and of the selected ones. */
+  readonly onProgress?: (progress: { readonly changed: number; readonly total: number }) => unknown
+}
+
 /** The result of `workflows.delete`. */
 export interface DeletedRuns {
   /** How many runs the call has deleted. */
@@ -328,6 +341,11 @@ export interface TroupeWorkflows {
   kill(options: RunSelection): Promise<number>
   /** Resumes the paused and stuck runs with these labels, and resolves with their number. */
   resume(options: RunSelection): Promise<number>
+  /**
+   * Lets failed runs go on from their failed step, or from their earliest undone one, and lets steps that wait for their
+   * next attempt try now. Resolves with the number of these runs, and does not wait for their ends.
+   */
+  retry(options: RunRetryOptions): Promise<number>
   /** Deletes the finished runs with these labels. */
   delete(options: RunSelection): Promise<DeletedRuns>
 }

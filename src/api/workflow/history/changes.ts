@@ -10,7 +10,7 @@ import type { Draft } from './draft.ts'
 import { type Head, hasEnded, NONE, type Parent, type Unread } from './head.ts'
 import { RUN_TICKET } from './history.ts'
 import { alarmDelay, leaving, type Ticket } from './mail.ts'
-import { type HistoryRecord, recordsOf } from './record.ts'
+import { type HistoryRecord, isInput, recordsOf } from './record.ts'
 import type { RunValues } from './values.ts'
 
 /** The most names in `Head.unread`. The signals of further names count under `OTHER_NAMES`. */
@@ -154,6 +154,9 @@ export function finish(draft: Draft, { state, value }: End, values: RunValues): 
   for (const { parent } of watchersOf(draft))
     draft.post(draft.id, { type: 'start', input: NO_BYTES, parent: JSON.parse(parent) as Parent, isReport: true })
   const parent = draft.head?.parent
-  if (parent !== undefined)
-    draft.letters.push({ workflow: parent.workflow, key: parent.id, mail: { type: 'outcome', parent, isDone, value } })
+  if (parent === undefined) return
+  const { records, firstNonce } = draft.history
+  const source = records.findLast(isInput)?.id ?? (draft.head?.nonce === firstNonce ? undefined : draft.head?.nonce)
+  const mail = { type: 'outcome', parent, isDone, value, source } as const
+  draft.letters.push({ workflow: parent.workflow, key: parent.id, mail })
 }

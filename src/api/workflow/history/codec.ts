@@ -30,7 +30,14 @@ const LARGE = 'large-'
  * Version 0.5.0 cannot load a type that it does not know, so these look like an older one, with their type before the
  * subject. It ignores such a `took`, and pauses the run at such a `done`.
  */
-const CARRIERS: Partial<Record<RecordType, RecordType>> = { offer: 'took', race: 'took', mark: 'took', debt: 'done' }
+const CARRIERS: Partial<Record<RecordType, RecordType>> = {
+  offer: 'took',
+  race: 'took',
+  mark: 'took',
+  debt: 'done',
+  retried: 'done',
+  saved: 'took',
+}
 
 type Slots<Field> = { readonly [Slot in 'subject' | 'number' | 'time' | 'bytes']?: Field }
 
@@ -64,6 +71,9 @@ const SLOTS: { readonly [Type in RecordType]: Slots<keyof NewRecord<Type>> } = {
   watcher: { subject: 'parent' },
   fork: { bytes: 'origin' },
   debt: { subject: 'call', bytes: 'origin' },
+  retried: { number: 'id', bytes: 'error' },
+  saved: { number: 'id', bytes: 'record' },
+  undone: { subject: 'call' },
   cancel: { bytes: 'error' },
   resume: { number: 'id' },
   recovered: { number: 'id' },

@@ -110,6 +110,8 @@ export function signalRecord({ name, value, number }: SentSignal, sentAt?: WallM
 function signal(sent: SentSignal, draft: Draft, store: RunStore, sentAt?: WallMillis): boolean {
   const record = signalRecord(sent, sentAt)
   const { head } = draft
+  // After a retry, a new signal must not overtake the old ones.
+  for (const saved of draft.history.saved?.values() ?? NONE) if (saved.type === 'signal') draft.add(saved)
   if (head === undefined || draft.has(record)) return true
   checkRoom(record, head, draft, store)
   cancelIfLate(draft, store.values, sentAt)
@@ -134,12 +136,13 @@ export function tooLate({ type, name: subject }: RecordKey, name: string, { stat
 
 /** A full history takes no results, because thousands of children may still send theirs. */
 function outcome(
-  { parent, isDone, value, sentAt }: Extract<Command, { type: 'outcome' }>,
+  { parent, isDone, value, sentAt, source }: Extract<Command, { type: 'outcome' }>,
   draft: Draft,
   store: RunStore,
 ): boolean {
   const base = { call: parent.call, attempt: 0, sentAt: sentAt ?? draft.now }
   cancelIfLate(draft, store.values, base.sentAt)
+  if (source !== undefined) draft.add({ type: 'took', call: parent.call, id: source })
   if (draft.history.fullness < 1)
     return draft.add(isDone ? { ...base, type: 'done', value } : { ...base, type: 'failed', error: value })
   const error = new TroupeError('TOO_LARGE', 'the child has ended, but the history of its parent is full')

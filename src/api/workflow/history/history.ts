@@ -2,7 +2,7 @@
 
 import type { WallMillis } from '../../../base/time.ts'
 import { HISTORY_LIMIT_BYTES, KEPT_ATTEMPTS, STEPS_LIMIT } from '../definition/limits.ts'
-import { sizeOf, unnamedRulesOf } from './codec.ts'
+import { readRecords, sizeOf, unnamedRulesOf } from './codec.ts'
 import { NONE } from './head.ts'
 import {
   type HistoryRecord,
@@ -33,6 +33,12 @@ export class RunHistory {
   hasSignals = false
   /** See `Head.notes`. */
   notes: readonly Note[] = NONE
+  /** The latest retry of the whole run. */
+  retried: HistoryRecord<'retried'> | undefined
+  /** The records from before that retry which the code must get again, in their order. */
+  saved: Map<string, HistoryRecord> | undefined
+  /** The earliest time at which a step may begin: see {@link seenAt}. */
+  earliest: WallMillis = 0
   readonly #byIdentity = new Map<string, HistoryRecord>()
   /** The latest `retry`, `beat` and `wrote` of each unfinished step, and the other notes, by call and type. */
   readonly #latest = new Map<string, Map<RecordType, Note>>()
@@ -91,6 +97,10 @@ export class RunHistory {
     this.largest = Math.max(this.largest, largeOf(record)?.bytes ?? 0)
     this.hasSignals ||= type === 'signal'
     if (isCounted(record)) this.steps++
+    if (type === 'failed') this.earliest = Math.max(this.earliest, seenAt(record))
+    if (type === 'retried') [this.retried, this.saved] = [record, new Map()]
+    else if (type === 'saved') for (const each of readRecords(record.record)) this.saved?.set(savedKey(each), each)
+    else this.saved?.delete(savedKey(record))
     if (type === 'recovered') this.#recoveredAt = [...this.#recoveredAt, record.at]
     else if (type === 'resume' || type === 'cancel' || isOutcome(record)) this.#recoveredAt = NONE
     if (type === 'retry' || type === 'beat' || type === 'wrote') this.#replace(record)
@@ -122,6 +132,15 @@ export class RunHistory {
     if (record.type === 'ask') this.tickets.set(record.call, record)
     else if (record.type === 'release') this.tickets.delete(record.call)
   }
+}
+
+/** A step's `began` reaches this time only if the code had got the record. So a retry can tell a fallback from a parallel step. */
+export function seenAt(record: HistoryRecord): WallMillis {
+  return record.type === 'failed' ? Math.max(record.at, record.began ?? 0) + 1 : record.at
+}
+
+function savedKey(record: HistoryRecord): string {
+  return 'call' in record && (isCounted(record) || record.type === 'undone') ? record.call : identityOf(record)
 }
 
 /** Whether users count the record as a step. */

@@ -79,6 +79,8 @@ export type Command =
       readonly type: 'outcome'
       readonly parent: Parent
       readonly isDone: boolean
+      /** Stands for the signals and updates from which the end follows. */
+      readonly source?: number | undefined
       readonly sentAt?: WallMillis
       readonly value: Uint8Array
     }

@@ -52,7 +52,7 @@ interface Fields {
   failed: Outcome & { error: Uint8Array }
   wait: OfCall & { deadline: WallMillis }
   signal: OfRequest & Mailed & { value: Uint8Array }
-  /** A wait has taken the signal with this id. */
+  /** A wait has taken the signal with this id. For a child, the id stands for the inputs from which its end follows. */
   took: OfCall & { id: number }
   /** Names a wait that has paused the run as a rival, or is `KEPT_INPUT`. */
   mark: OfCall
@@ -86,8 +86,14 @@ interface Fields {
   fork: { origin: Uint8Array }
   /** Follows the records of the run `origin`, whose step has finished late. This run only undoes that step. */
   debt: OfCall & Fields['fork']
+  /** The run had failed with this error, and goes on. `id` is the source of its idempotency keys: see `Call.source`. */
+  retried: { id: number; error: Uint8Array }
+  /** An encoded record for `RunHistory.saved`. There, `undone` stands in the place of a step that runs again. */
+  saved: { id: number; record: Uint8Array }
+  undone: OfCall
   /** With an error that is not empty, the run fails, as at the end of its `timeout`. */
   cancel: { error: Uint8Array }
+  /** With the id `derived(call, attempt)`, it ends the pause after that attempt. */
   resume: { id: number }
   recovered: { id: number }
   end: { state: RunState; value: Uint8Array }
@@ -154,6 +160,11 @@ export function isOutcome<Given extends RecordKey>(record: Given): record is Giv
 /** Whether the record only notes something that the code has done, and never continues it. */
 export function isInert({ type }: NewRecord): boolean {
   return INERT.has(type)
+}
+
+/** Whether the record has come from outside, so that it may be another one after a database has gone back. */
+export function isInput(record: HistoryRecord): record is HistoryRecord<'signal' | 'update' | 'took'> {
+  return record.type === 'took' ? record.call.startsWith('child ') : ['signal', 'update'].includes(record.type)
 }
 
 /** A history has each identity once, so a write that is repeated changes nothing. An attempt has only one outcome. */

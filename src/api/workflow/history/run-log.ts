@@ -67,6 +67,8 @@ export class RunLog {
   readonly id: string
   /** The same object as long as the run has the same history. */
   history: RunHistory = new RunHistory()
+  /** The time of the records that are being committed. */
+  draftAt: number = Number.POSITIVE_INFINITY
   readonly #store: RunStore
   readonly #writer: Writer
   readonly #changed: () => void
@@ -134,6 +136,7 @@ export class RunLog {
       } catch (error) {
         await this.#failed(error, taken)
       }
+      this.draftAt = Number.POSITIVE_INFINITY
       this.#isWriting = this.#pending.length > 0
       this.#changed()
     }
@@ -156,6 +159,7 @@ export class RunLog {
       draft.add({ type: 'rules', version: draft.history.rules })
     const { effects, head, bytes } = this.#store.seal(former, draft, draft.head, shards)
     const { commit, options } = this.#writer
+    this.draftAt = draft.now
     try {
       const revision = await (commit?.(this.id, effects, options) ?? this.#store.commit(this.id, effects, options))
       this.#stored = { head, bytes, revision }

@@ -180,6 +180,15 @@ export class RunStore {
     return pages.length
   }
 
+  /** Copies the pages of a finished run's stream, because they will expire. */
+  async copyStream(id: string, stream: Stream, options: CallOptions): Promise<Stream> {
+    const copy = { ...stream, nonce: derived(stream.nonce, 'copy') }
+    await eachPage(copy, async (key, number) =>
+      this.parts.driver.maps.set(PAGES, key, pageOf(await this.readPage(id, stream, number, options)), options),
+    )
+    return copy
+  }
+
   async expirePages(history: Pick<Head, 'nonce' | 'pages'>, ttl: Millis): Promise<void> {
     await eachPage(history, (key) => this.parts.driver.expiry.touch(PAGES, key, ttl, {}))
   }

@@ -24,6 +24,8 @@ export interface Work {
   readonly isUncancellable: boolean
   /** Names the effect in the idempotency key. */
   readonly effect: string
+  /** The `Call.source` of the step that an `undo` reverses. */
+  readonly source?: number
   /** Why an `undo` runs. */
   readonly cause?: unknown
 }
@@ -84,6 +86,8 @@ export class Call {
   deadline: HeapEntry<Call> | undefined
   /** The time of the run when the code made the call. */
   began: WallMillis = 0
+  /** A hash of the run and of the inputs that the code had got by then. The idempotency keys of the call follow from it. */
+  source = 0
   /** How often the code had been continued by then. */
   activation = 0
   /** When the wait ends, when the next attempt may begin, or when a cancelled child needs the next look. */

@@ -24,6 +24,7 @@ import {
   callTitle,
   type HistoryRecord,
   isInert,
+  isInput,
   isOutcome,
   KEPT_INPUT,
   type LargeValue,
@@ -35,7 +36,7 @@ import {
   recordOf,
   recordsOf,
 } from '../history/record.ts'
-import type { RunValues } from '../history/values.ts'
+import { derived, type RunValues } from '../history/values.ts'
 import { type Calls, NextInput, RunAccess } from './access.ts'
 import { identityOf, isBug, NO_RESULT, showsFailure } from './bugs.ts'
 import { Call, type CallDetails, type Work } from './call.ts'
@@ -104,6 +105,8 @@ export class Replay implements Calls {
   /** How many records the code has got. */
   position = 0
   now: WallMillis = 0
+  /** See `Call.source`. */
+  source: number
   progress: Uint8Array = NO_BYTES
   input: unknown
   hasBegun = false
@@ -145,6 +148,7 @@ export class Replay implements Calls {
     this.id = debt === undefined ? ports.id : String(ports.values.decode(debt.origin))
     this.#offer = recordsOf(ports.history.records, 'offer')[0]
     this.version = ports.head.version
+    this.source = ports.history.retried?.id ?? ports.head.nonce
     this.calls = new OpenCalls(ports.history)
     this.open = this.calls.open
     const { history } = ports
@@ -440,6 +444,7 @@ export class Replay implements Calls {
   #count(record: HistoryRecord): void {
     const size = record.type === 'done' ? (record.large?.bytes ?? record.value.length) : 0
     if (isCounted(record)) this.#length.steps++
+    if (isInput(record) && this.#ports.history.rules >= RULES_0_6) this.source = derived(this.source, record.id)
     if (record.type === 'done') this.#length.bytes += size > RUN_VALUE_LIMIT_BYTES ? 0 : size
     else if (isCounted(record) || record.type === 'answer' || record.type === 'retry')
       this.#length.bytes += sizeOf(record)
@@ -472,6 +477,7 @@ export class Replay implements Calls {
     const count = this.calls.countOf(kind, name) + 1
     const call = Object.assign(new Call({ kind, count, name, scope }, this.rules), details)
     call.began = this.now
+    call.source = this.source
     this.calls.begin(call)
     return call.promise
   }

@@ -8,7 +8,7 @@ import { Scope } from './scope.ts'
 
 /** A step that is done, and has an `undo`. It lacks the promise of the call, which would keep a large result in memory. */
 interface Undoable {
-  readonly call: Pick<Call, 'key' | 'name' | 'scope'>
+  readonly call: Pick<Call, 'key' | 'name' | 'scope' | 'source'>
   readonly work: Work
   readonly value: Uint8Array | LargeValue
 }
@@ -42,8 +42,8 @@ export class Undoing {
     for (const goOn of this.#stuck.splice(0)) goOn()
   }
 
-  done({ key, name, scope, work }: Call, value: Undoable['value']): void {
-    if (work?.undo !== undefined) this.#undoable.push({ call: { key, name, scope }, work, value })
+  done({ key, name, scope, source, work }: Call, value: Undoable['value']): void {
+    if (work?.undo !== undefined) this.#undoable.push({ call: { key, name, scope, source }, work, value })
   }
 
   /** Lets a step that is done follow its call into another scope. */
@@ -113,6 +113,7 @@ export class Undoing {
       heartbeatTimeout: Number.POSITIVE_INFINITY,
       undo: undefined,
       effect: `undo ${call.key}`,
+      source: call.source,
       cause: this.#ports.errorOf(cause),
     }
   }

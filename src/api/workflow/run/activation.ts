@@ -11,7 +11,7 @@ import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
 import { RUN_TICKET, type RunHistory } from '../history/history.ts'
 import { type HistoryRecord, type NewRecord, RULES_VERSION, recordsOf } from '../history/record.ts'
-import { derived, type RunValues, tried } from '../history/values.ts'
+import { type RunValues, tried } from '../history/values.ts'
 import { answerRecord, noAnswer } from '../replay/requests.ts'
 
 const RUN_ASK = { type: 'ask', call: RUN_TICKET } as const
@@ -98,15 +98,15 @@ export interface Renewal {
   /** The signals that the code has not read. */
   readonly signals: readonly HistoryRecord[]
   readonly version: number
+  readonly nonce: number
 }
 
 /** Replaces the history. The run keeps its place within its limits, and its rules unless its code has a higher version. */
-export function renew(draft: Draft, { input, signals, version }: Renewal, values: RunValues): void {
+export function renew(draft: Draft, { input, signals, version, nonce }: Renewal, values: RunValues): void {
   const { head, history } = draft
   if (head === undefined || !tidy(draft, false, values)) return
   const place = history.tickets.get(RUN_TICKET)
   const carried = [...watchersOf(draft), ...signals, ...repeatable(history, draft.now, values)]
-  const nonce = derived(head.nonce, 'next')
   const fresh = { nonce, seed: nonce, pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES, notes: NONE }
   draft.begin({ ...head, ...fresh, version, state: 'running' })
   draft.add({ type: 'start', value: input, firstNonce: history.firstNonce })

@@ -106,7 +106,8 @@ export class StepAttempt {
   }
 
   get idempotencyKey(): string {
-    return `${this.#ports.source}/${derived(this.#work.effect || this.call.key).toString(36)}`
+    const { source = this.call.source, effect } = this.#work
+    return `${this.#ports.run.name}/${source.toString(36)}/${derived(effect || this.call.key).toString(36)}`
   }
 
   get checkpoint(): unknown {
@@ -166,8 +167,9 @@ export class StepAttempt {
 
   /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
   async run(): Promise<boolean> {
-    const { parts, results } = this.#ports
-    const begun = { call: this.call.key, attempt: this.#recorded, began: Math.floor(parts.engineClock.wallTime()) }
+    const { parts, results, log } = this.#ports
+    const began = Math.max(Math.min(Math.floor(parts.engineClock.wallTime()), log.draftAt), log.history.earliest)
+    const begun = { call: this.call.key, attempt: this.#recorded, began }
     const done = (): Done => this.#done(begun)
     const earlier = this.#isRepeat ? OwnCommit.of(this.#ports, this.call.key) : undefined
     if (earlier !== undefined && (await earlier.look())) {

@@ -56,7 +56,7 @@ export class Children {
     if (message !== undefined && this.isOwed(call)) ports.during(call, this.#send(call, message))
     else if (spawn === undefined && stop !== undefined) ports.during(call, ports.giveUp(call))
     else if (child === undefined) return NEVER
-    else if (spawn === undefined) ports.during(call, this.#spawn(call, child, this.#startOf(key, child)))
+    else if (spawn === undefined) ports.during(call, this.#spawn(call, child, this.#startOf(call, child)))
     else if (stop === undefined) return NEVER
     else if (!history.has({ type: 'cancelChild', call: key }))
       ports.during(
@@ -67,8 +67,8 @@ export class Children {
     return NEVER
   }
 
-  #send({ key, name }: Call, { workflow, id, value }: Message): Promise<void> {
-    const signal = { name, value, number: derived(this.#ports.head.nonce, key) }
+  #send({ key, name, source }: Call, { workflow, id, value }: Message): Promise<void> {
+    const signal = { name, value, number: derived(source, key) }
     const mail = { type: 'signal', signal, parent: this.#parentOf(key), isUnchecked: true } as const
     return this.#ports.change((draft) => draft.addWith({ type: 'sent', call: key }, { workflow, key: id, mail }, value))
   }
@@ -95,13 +95,14 @@ export class Children {
   }
 
   /** The nonce follows from the call, so the child has the same idempotency keys if a restore repeats its start. */
-  #startOf(key: string, { input, labels: own = NONE, isDetached, isAdopted }: ChildStart): Start {
-    const { nonce, trace } = this.#ports.head
+  #startOf({ key, source }: Call, { input, labels: own = NONE, isDetached, isAdopted }: ChildStart): Start {
+    const { trace } = this.#ports.head
+    const nonce = derived(source, key)
     const inherited = this.#ports.log.history.rules >= RULES_0_6 ? Object.entries(this.#ports.labels()) : []
     // Too many labels make this run stuck, whereas a refused start would fail it.
     const labels = relabelled(NONE, [...inherited, ...own]).map(({ name, value }): LabelChange => [name, value])
     const parent = isDetached ? undefined : this.#parentOf(key)
-    return { type: 'start', input, labels, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce: derived(nonce, key) }
+    return { type: 'start', input, labels, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce }
   }
 
   #parentOf(call: string): Parent {
@@ -125,7 +126,7 @@ export class Children {
     const isAlone = runs.programs === 0
     if (isAlone) {
       // A program that comes later must not begin a step of the child.
-      await this.#store(child, this.#startOf(call.key, child))
+      await this.#store(child, this.#startOf(call, child))
       await runs.send(child.id, { type: 'cancel', number: 0, by: nonce }, NO_OPTIONS).catch(() => {})
     }
     const { head } = (await runs.store.readHead(child.id, NO_OPTIONS).catch(() => undefined)) ?? {}

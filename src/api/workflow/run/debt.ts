@@ -16,6 +16,11 @@ import { derived } from '../history/values.ts'
 import { LargeValues } from '../large/values.ts'
 import type { RunHost } from './host.ts'
 
+export function debtOf(id: string, head: Head, call: string): { readonly id: string; readonly nonce: number } {
+  const nonce = derived(head.nonce, 'debt', call)
+  return { id: `${id.slice(0, 200).toWellFormed()}/undo-${nonce.toString(36)}`, nonce }
+}
+
 /** One commit makes the debt and the step's effects. A killed run undoes nothing, so its step commits nothing. */
 export async function storeDebt(
   { store, parts }: RunHost,
@@ -25,9 +30,8 @@ export async function storeDebt(
 ): Promise<void> {
   if (log.head?.state === 'killed') return
   const { call } = done
-  const nonce = derived(head.nonce, 'debt', call)
+  const { id, nonce } = debtOf(log.id, head, call)
   const now = Math.floor(parts.engineClock.wallTime())
-  const id = `${log.id.slice(0, 200).toWellFormed()}/undo-${nonce.toString(36)}`
   const end = history.records.findIndex((record) => record.type === 'failed' && record.call === call)
   const debt = recordOf({ type: 'debt', call, origin: store.values.encodeOwn(log.id) }, now)
   const records = [...history.records.slice(0, end).flatMap(copyOf), debt, recordOf(done, now)]

@@ -16,7 +16,7 @@ import { RECOVERIES_LIMIT, RUN_VALUE_LIMIT_BYTES, STEPS_LIMIT, WARNING_SHARE } f
 import { ask, cancelIfLate, type End, finish, release, releaseSteps, setAlarm, unreadOf } from '../history/changes.ts'
 import { readEntries, sizeOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
-import { type Head, hasEnded } from '../history/head.ts'
+import { type Head, hasEnded, NONE } from '../history/head.ts'
 import { RUN_TICKET, type RunHistory } from '../history/history.ts'
 import { hold, stepsGate } from '../history/holds.ts'
 import { relabelled } from '../history/labels.ts'
@@ -244,16 +244,28 @@ export class Execution {
     this.replay.oweDeadlines()
     for (const record of owed.splice(0)) void this.#change((draft) => draft.add(record))
     const obstacle = this.#obstacle()
-    if (ending !== undefined) this.#end(ending)
+    const saved = this.#nextSaved()
+    if (saved !== undefined && saved.type !== 'undone') this.#conclude((draft) => draft.add(saved), false)
+    else if (ending !== undefined) this.#end(ending)
     else if (obstacle !== undefined) this.#halt('stuck', obstacle)
     else {
       const survey: Survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
       if (this.#isLate(survey) || this.#hasStaleTickets()) return
-      for (const call of this.replay.open.values()) this.#serve(call, survey)
+      for (const call of this.replay.open.values())
+        if (saved === undefined || saved.call === call.key || call.isWait || call.isBusy) this.#serve(call, survey)
       if (survey.due !== undefined) this.#expire(survey.due, survey)
       this.#arm(survey)
       this.#report(survey)
     }
+  }
+
+  /** The former order decides which branch gets which count of a name, so an undone step holds up the later records. */
+  #nextSaved(): (HistoryRecord & { readonly call?: string }) | undefined {
+    const { open, requests } = this.replay
+    for (const record of this.history.saved?.values() ?? NONE)
+      if ('call' in record ? open.has(record.call) : record.type !== 'update' || requests.handles(record.name))
+        return record
+    return undefined
   }
 
   /** Mended code may do everything else differently, so the history gets only the marks. */
@@ -324,7 +336,8 @@ export class Execution {
     if (call.isBusy) survey.isActive = true
     else if (this.replay.stopOf(call) !== undefined && !(isRepeated && this.#hasPlace(call)))
       this.#during(call, this.#giveUp(call))
-    else if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
+    else if (call.until > survey.now && !this.history.has({ type: 'resume', id: derived(call.key, call.attempts) }))
+      survey.wakeAt = Math.min(survey.wakeAt, call.until)
     else if (!this.#hasPlace(call)) this.#askForPlace(call)
     else {
       survey.isActive = true
@@ -539,7 +552,7 @@ export class Execution {
     const [{ results }, { nonce }] = [this.#ports, this.#head]
     if (!(ending instanceof NextInput)) return results.placeLast(ending.value, nonce)
     const input = await checkedInput(this.#host.definition, ending.input, this.replay.values, PAYLOAD_LIMIT_BYTES)
-    return results.placeLast(input, derived(nonce, 'next'))
+    return results.placeLast(input, derived(this.replay.source, 'next'))
   }
 
   #continue(input: Uint8Array): void {
@@ -565,7 +578,8 @@ export class Execution {
       }),
     )
     this.#endHistory((draft) => {
-      renew(draft, { input, signals: [...taken, ...unread()], version: definition.options.version ?? 1 }, values)
+      const [version, nonce] = [definition.options.version ?? 1, derived(this.replay.source, 'next')]
+      renew(draft, { input, signals: [...taken, ...unread()], version, nonce }, values)
     })
   }
 

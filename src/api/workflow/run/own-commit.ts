@@ -28,7 +28,7 @@ const HEAD_BYTES = 2
 
 export interface OwnCommitPorts {
   readonly parts: TransactionParts
-  readonly log: Pick<RunLog, 'head' | 'history' | 'isHeld'>
+  readonly log: Pick<RunLog, 'head' | 'history' | 'isHeld' | 'draftAt'>
   readonly results: LargeResults
   /** The name of the workflow with the nonce of the history. */
   readonly source: string

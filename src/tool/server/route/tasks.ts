@@ -1,41 +1,78 @@
-/** Runs actions on many messages as tasks, and shows and stops the tasks of all nodes. */
+/** Runs actions on many messages or runs as tasks, and shows and stops the tasks of all nodes. */
 
+import type { RunRetryOptions } from '../../../api/workflow/definition/handle.ts'
 import { defined } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { pause } from '../../../call/pause.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { notFound, QUEUE } from '../../operation/dataset.ts'
-import { type Field, flag, text } from '../../operation/field.ts'
+import { type Field, flag, text, textOrEmpty } from '../../operation/field.ts'
+import { MissingGrants } from '../access/grant.ts'
+import type { Changed } from '../schema/answer/basic.ts'
 import type { ChangedSome } from '../schema/answer/queues.ts'
-import type { TaskItem } from '../schema/answer/tasks.ts'
+import type { TaskItem, TasksAnswer } from '../schema/answer/tasks.ts'
 import type { Services } from '../service/services.ts'
-import { type Call, type Routes, route } from './route.ts'
+import { type Call, type Route, type Routes, route } from './route.ts'
 import { LIMIT } from './selection.ts'
 
 export const BACKGROUND: Field<boolean> = flag(
   'Whether the server does the whole action, also after the client has gone. If that takes long, the answer names a `task`.',
 )
 
+const PORTION_MS = 1000
+const WORKFLOW = textOrEmpty('The `workflow` of the retry, if it has one.')
+
 export const TASK_ROUTES: Routes = {
-  'GET /api/tasks': route({
-    summary: 'List the long actions on a queue with their progress.',
-    access: { right: 'read', kind: 'queue', name: 'queue' },
-    query: { queue: QUEUE },
-    answer: async ({ nodes, namespace, nodeNames }, { query: { queue }, options }) => {
-      const { answers, silent } = await nodes.ask('tasks', { namespace, queue }, await nodeNames(options))
+  'GET /api/tasks': listing('queue', { queue: QUEUE }),
+  'POST /api/task/stop': stopping('queue', { queue: QUEUE }),
+  'GET /api/runs/tasks': listing('workflow', { workflow: WORKFLOW }),
+  'POST /api/runs/task/stop': stopping('workflow', { workflow: WORKFLOW }),
+}
+
+function listing(kind: 'queue' | 'workflow', fields: Record<string, Field<string>>): Route<TasksAnswer> {
+  return route({
+    summary: `List the long actions on a ${kind} with their progress.`,
+    access: { right: 'read', kind, name: kind },
+    query: fields,
+    answer: async ({ nodes, namespace, nodeNames }, { query, options, may }) => {
+      if (!may('read', kind, query[kind] ?? '')) throw new MissingGrants([`read:${kind}`])
+      const { answers, silent } = await nodes.ask('tasks', { namespace, ...query }, await nodeNames(options))
       return { items: [...answers.values()].flat().sort((one, other) => other.startedAt - one.startedAt), silent }
     },
-  }),
-  'POST /api/task/stop': route({
+  })
+}
+
+function stopping(kind: 'queue' | 'workflow', fields: Record<string, Field<string>>): Route<Changed> {
+  return route({
     summary: 'Stop a long action. Its changes so far stay.',
-    access: { right: 'admin', kind: 'queue', name: 'queue' },
-    query: { queue: QUEUE, id: text('The id of the task.') },
-    answer: async ({ nodes, namespace, nodeNames }, { query: { queue, id }, options }) => {
-      const { answers, silent } = await nodes.ask('stopTask', { namespace, queue, id }, await nodeNames(options))
+    access: { right: 'admin', kind, name: kind },
+    query: { ...fields, id: text('The id of the task.') },
+    answer: async ({ nodes, namespace, nodeNames }, { query, options, may }) => {
+      const { id = '', [kind]: name = '' }: Record<string, string> = query
+      if (!may('admin', kind, name)) throw new MissingGrants([`admin:${kind}`])
+      const { answers, silent } = await nodes.ask('stopTask', { namespace, ...query, id }, await nodeNames(options))
       if ([...answers.values()].includes(true)) return { changed: 1 }
-      if (silent.length === 0) throw notFound(`no task '${id}' runs on queue '${queue}': it may have ended`)
+      if (silent.length === 0) throw notFound(`no task '${id}' runs on ${kind} '${name}': it may have ended`)
       throw new TroupeError('UNREACHABLE', `task '${id}' was not found, and ${silent.join(', ')} did not answer`)
     },
-  }),
+  })
+}
+
+/** A retry is one call, so each portion only reports its progress. */
+export function retryInBackground(
+  { tasks, namespace, ports }: Services,
+  workflow: string | undefined,
+  retry: (options: Pick<RunRetryOptions, 'signal' | 'onProgress'>) => Promise<unknown>,
+): Promise<ChangedSome> {
+  let progress = { changed: 0, total: 0 }
+  let retrying: Promise<unknown> | undefined
+  const portion = async ({ changed }: ChangedSome, signal: AbortSignal) => {
+    const onProgress = (latest: typeof progress): unknown => (progress = latest)
+    retrying ??= retry({ signal, onProgress }).catch((error) => (signal.aborted ? undefined : Promise.reject(error)))
+    const isDone = (await Promise.race([retrying, pause(ports, PORTION_MS)])) !== undefined
+    return { changed: progress.changed - changed, ...(!isDone && { next: '', total: progress.total }) }
+  }
+  return tasks.start({ namespace, workflow: workflow ?? '', action: 'retry', portion })
 }
 
 interface Range {

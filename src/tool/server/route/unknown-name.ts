@@ -41,6 +41,7 @@ const PLACES: ReadonlySet<string> = new Set<Place>([
   'POST /api/runs/kill',
   'POST /api/runs/resume',
   'POST /api/runs/delete',
+  'POST /api/runs/retry',
 ])
 
 export function withWarning(place: string, route: Route): Route {

@@ -1,4 +1,4 @@
-/** Routes that list, count and watch the runs of workflows, and change them by their labels. */
+/** Routes that list, count and watch the runs of workflows, and change many at once. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { RunListOptions, RunSummary } from '../../../api/workflow/definition/handle.ts'
@@ -7,13 +7,14 @@ import { compareKeys } from '../../../base/key/key-order.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ALL_NAMESPACES } from '../../../contract/convention/namespace.ts'
 import { PAYLOADS } from '../../operation/dataset.ts'
-import { integer, optionalText } from '../../operation/field.ts'
+import { type Fields, integer, optionalText } from '../../operation/field.ts'
 import {
   CANCEL_RUNS,
   DELETE_RUNS,
   KILL_RUNS,
   LIST_RUNS,
   RESUME_RUNS,
+  RETRY_RUNS,
   type RunsOrder,
   WATCH_RUNS,
 } from '../../operation/workflows.ts'
@@ -24,6 +25,7 @@ import { isListed, listFields, pageOf } from './list.ts'
 import { routeOf } from './operation-route.ts'
 import { type Route, type Routes, route } from './route.ts'
 import { onTroupe } from './targets.ts'
+import { BACKGROUND, retryInBackground } from './tasks.ts'
 
 const CURSOR = /^(\d{1,15}),([^,]+),(.+)$/s
 
@@ -74,13 +76,16 @@ export const WORKFLOW_ROUTES: Routes = {
   'POST /api/runs/kill': byLabel(KILL_RUNS),
   'POST /api/runs/resume': byLabel(RESUME_RUNS),
   'POST /api/runs/delete': byLabel(DELETE_RUNS),
+  'POST /api/runs/retry': byLabel(RETRY_RUNS, { background: BACKGROUND }),
 }
 
 /** A token for only some workflows is refused, because it would change only a part of the runs. */
-function byLabel(operation: RunsOrder): Route<DeletedRunsAnswer> {
+function byLabel(operation: RunsOrder, own: Fields = {}): Route<DeletedRunsAnswer> {
   return routeOf(operation, onTroupe('admin', 'workflow'), {
-    note: 'It needs a `label`. Without `workflow`, the token needs the right for all workflows.',
-    answer: async ({ perform, query, options, lasting, may }, { troupe, namespace }) => {
+    note: `${operation === RETRY_RUNS ? '' : 'It needs a `label`. '}Without \`workflow\`, the token needs the right for all workflows.`,
+    query: own,
+    answer: async ({ perform, query, options, lasting, may }, services) => {
+      const { troupe, namespace } = services
       if (query.workflow === undefined) {
         if (namespace === ALL_NAMESPACES)
           throw invalidArgument(
@@ -90,7 +95,7 @@ function byLabel(operation: RunsOrder): Route<DeletedRunsAnswer> {
         const all = await troupe.workflows.summary({ ...options, limit: 0 })
         if (!all.every(({ workflow }) => may('admin', 'workflow', workflow))) throw new MissingGrants(['admin:cluster'])
       }
-      return perform({ signal: lasting })
+      return query.background ? retryInBackground(services, query.workflow, perform) : perform({ signal: lasting })
     },
   })
 }

@@ -15,14 +15,17 @@ const KEEP_MS: Millis = 600_000
 
 export interface TaskPlace {
   readonly namespace: string
-  readonly queue: string
+  readonly queue?: string
+  /** Empty for a task on all workflows. */
+  readonly workflow?: string
 }
 
 export interface TaskPlan extends TaskPlace, Pick<TaskItem, 'action' | 'total'> {
   /** Works for a few seconds, behind the work that is done. Returns early when the signal aborts. */
-  readonly portion: (done: ChangedSome, signal: AbortSignal) => Promise<ChangedSome>
+  readonly portion: (done: ChangedSome, signal: AbortSignal) => Promise<Portion>
 }
 
+type Portion = ChangedSome & Pick<TaskItem, 'total'>
 type Rest = Pick<AuditItem, 'changed' | 'error'>
 
 interface Task {
@@ -96,12 +99,12 @@ export class Tasks {
     return task
   }
 
-  async #finish(task: Task, first: ChangedSome): Promise<Rest> {
+  async #finish(task: Task, first: Portion): Promise<Rest> {
     const { plan, stop } = task
     try {
       let done = first
       for (;;) {
-        task.item = { ...task.item, changed: done.changed }
+        task.item = { ...task.item, changed: done.changed, ...defined({ total: done.total || undefined }) }
         if (done.next === undefined || stop.signal.aborted) break
         const more = await plan.portion(done, stop.signal)
         done = { ...more, changed: done.changed + more.changed }
@@ -121,6 +124,6 @@ export class Tasks {
   }
 }
 
-function isAt({ plan }: Task, { namespace, queue }: TaskPlace): boolean {
-  return plan.namespace === namespace && plan.queue === queue
+function isAt({ plan }: Task, { namespace, queue, workflow }: TaskPlace): boolean {
+  return plan.namespace === namespace && plan.queue === queue && plan.workflow === workflow
 }

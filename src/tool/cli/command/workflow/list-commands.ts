@@ -1,21 +1,23 @@
-/** `troupe workflows`, `troupe workflow runs` and `troupe workflow watch`: count, list and follow runs. Also the option `--label` of orders. */
+/** The commands that count, list, follow and retry runs. Also the option `--label` of orders. */
 
-import type { RunSummary } from '../../../../api/workflow/definition/handle.ts'
+import type { RunRetryOptions, RunSummary } from '../../../../api/workflow/definition/handle.ts'
 import { RUN_STATES } from '../../../../api/workflow/history/head.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
-import { LIST_RUNS, type RunsOrder, WATCH_RUNS } from '../../../operation/workflows.ts'
+import { type ChangedRuns, LIST_RUNS, RETRY_RUNS, type RunsOrder, WATCH_RUNS } from '../../../operation/workflows.ts'
 import { CLIENT_FLAGS, callOptions, clientOptions, onCluster } from '../../client/client-command.ts'
 import { nameHint } from '../../client/dataset.ts'
 import { type CONFIRMED, commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
-import { following, listing } from '../../line/result.ts'
+import { progressReporter } from '../../line/progress.ts'
+import { following, listing, type Result } from '../../line/result.ts'
 import { row } from '../../terminal/text.ts'
 import { RUN_HEADS, runRow } from './run-text.ts'
 
 const MOST_COUNTED = 10_000
 const SHOWN_RUNS = 100
+const REPORT_MS = 1000
 
 const workflows: Command = {
   name: 'workflows',
@@ -96,7 +98,22 @@ const watch = commandOf(WATCH_RUNS, ON_CLUSTER, {
   },
 })
 
-export const WORKFLOW_COMMANDS: readonly Command[] = [workflows, runs, watch]
+const retry = commandOf(RETRY_RUNS, ON_CLUSTER, {
+  name: 'workflow retry',
+  parameters: ['[WORKFLOW]'],
+  check: checkOneNamespace,
+  examples: [['troupe workflow retry order --code 503 --rate 100', 'after an outage of a provider']],
+  notes: ['Each run keeps its id, and repeats only its failed and undone steps. The command waits for no end.'],
+  awaits: () => 'the retry of all these runs',
+  run: async ({ perform, subject: client, line, terminal }) => {
+    const report = progressReporter(terminal, REPORT_MS)
+    const onProgress: RunRetryOptions['onProgress'] = ({ changed: done, total }) =>
+      report(`retried ${done} of ${total} runs`, { done, total })
+    return changedResult(await perform({ onProgress }), 'retried', client, line)
+  },
+})
+
+export const WORKFLOW_COMMANDS: readonly Command[] = [workflows, runs, watch, retry]
 
 /** Lets the command for one run also take `--label` instead of the run's id. */
 export function orByLabel(one: Command, operation: RunsOrder, done: string, confirmed: typeof CONFIRMED = {}): Command {
@@ -111,14 +128,7 @@ export function orByLabel(one: Command, operation: RunsOrder, done: string, conf
     ],
     notes: [...one.notes, `With --label instead of ID: ${operation.summary}. If the command fails, repeat it.`],
     awaits: (line) => (line.has('label') ? 'the change of all these runs' : undefined),
-    run: async ({ perform, subject: client, line }) => {
-      const json = await perform()
-      const { changed, remaining = 0 } = json
-      const text = `${done} ${changed} run${changed === 1 ? '' : 's'}`
-      if (remaining > 0) return { json, text: `${text}; ${remaining} had not ended, and stay`, exitCode: EXIT.failed }
-      const note = changed === 0 ? await unknownNote(client, line) : undefined
-      return { json, text, note: note && `troupe: ${note}` }
-    },
+    run: async ({ perform, subject: client, line }) => changedResult(await perform(), done, client, line),
   })
   const run: Command['run'] = (line, terminal) => {
     const hasId = line.parameters(1).length > 0
@@ -128,6 +138,14 @@ export function orByLabel(one: Command, operation: RunsOrder, done: string, conf
     return (hasId ? one : many).run(line, terminal)
   }
   return { ...many, summary: one.summary, run }
+}
+
+async function changedResult(json: ChangedRuns, done: string, client: Client, line: CommandLine): Promise<Result> {
+  const { changed, remaining = 0 } = json
+  const text = `${done} ${changed} run${changed === 1 ? '' : 's'}`
+  if (remaining > 0) return { json, text: `${text}; ${remaining} had not ended, and stay`, exitCode: EXIT.failed }
+  const note = changed === 0 ? await unknownNote(client, line) : undefined
+  return { json, text, note: note && `troupe: ${note}` }
 }
 
 /** Each namespace has its own index of runs, so a list for all of them would lack their runs. */

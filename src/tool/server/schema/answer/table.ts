@@ -136,6 +136,9 @@ export interface Answers {
   'POST /api/runs/kill': Changed
   'POST /api/runs/resume': Changed
   'POST /api/runs/delete': DeletedRunsAnswer
+  'POST /api/runs/retry': ChangedSome
+  'GET /api/runs/tasks': TasksAnswer
+  'POST /api/runs/task/stop': Changed
   'GET /api/run': RunAnswer
   'GET /api/run/history': HistoryAnswer
   'POST /api/run/signal': Changed

@@ -9,14 +9,14 @@ export interface TasksAnswer extends Gathered {
 
 export interface TaskItem {
   readonly id: string
-  readonly action: 'redrive' | 'move' | 'purge'
+  readonly action: 'redrive' | 'move' | 'purge' | 'retry'
   /** The node that runs the task. The task ends if this node stops. */
   readonly node: string
   readonly state: 'running' | 'done' | 'stopped' | 'failed'
   readonly startedAt: number
-  /** How many messages the task has changed. A task that has failed may have changed more. */
+  /** How many messages or runs the task has changed. A task that has failed may have changed more. */
   readonly changed: number
-  /** The `limit` of the request, if it had one. */
+  /** The `limit` of the request, if it had one, or the number of the selected runs. */
   readonly total?: number
   readonly error?: Failure['error']
 }

@@ -142,6 +142,15 @@ describe('one run', () => {
     expect(await troupe('workflow cancel order b')).toEqual([1, having(/nothing to cancel, because .+ is killed/)])
   })
 
+  test('failed runs are retried by their workflow and their error code', async () => {
+    for (const id of 'ab') await troupe(`workflow start picky --id ${id}`)
+    expect(await troupe('workflow retry picky --code 503')).toEqual([0, 'retried 0 runs'])
+    expect(await troupe('workflow retry --code INVALID_ARGUMENT --rate 1 --json')).toEqual([0, having('{"changed":2}')])
+    expect(await troupe('workflow show picky a')).toEqual([0, having(/ retried +INVALID_ARGUMENT/)])
+    expect(await troupe('workflow retry')).toEqual([2, having('a retry needs a selection')])
+    expect(await troupe(['workflow', 'retry', 'picky', '--code', ''])).toEqual([2, having('--code')])
+  })
+
   test('runs are resumed, cancelled, killed and deleted by label', async () => {
     for (const run of ['refund --id r', 'order --id a', 'order --id b'])
       await troupe(`workflow start ${run} --label user=ann`)

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
+import { defineWorkflow } from '../../../../../src/entry/index.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
 import type { RunsAnswer } from '../../../../../src/tool/server/schema/answer/workflows.ts'
 import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
@@ -329,6 +330,8 @@ describe('grants', () => {
     ['admin', 'POST /api/runs/kill?workflow=order&label=a=1'],
     ['admin', 'POST /api/runs/resume?workflow=order&label=a=1'],
     ['admin', 'POST /api/runs/delete?workflow=order&label=a=1'],
+    ['admin', 'POST /api/runs/retry?workflow=order'],
+    ['read', 'GET /api/runs/tasks?workflow=order'],
     ['admin', `POST /api/run/fork${RUN}&from=charge`],
   ])('a token needs the right %s on the workflow itself for %s', async (right, place, body) => {
     await start('order', 'a')
@@ -350,6 +353,26 @@ describe('grants', () => {
     expect((await get('GET /api/audit')).items).toContainEqual(
       expect.objectContaining({ action: 'POST /api/runs/kill', labels: 'user=ann', changed: 2 }),
     )
+  })
+
+  test('a retry in the background shows its progress, and can be stopped with the right for its workflows', async () => {
+    world.open(defineWorkflow('broken', () => Promise.reject(new Error('no'))))
+    for (const id of 'abcdef') await start('broken', id)
+    expect(await get('POST /api/runs/retry', '?workflow=broken')).toEqual({ changed: 6 })
+    expect((await ask('POST /api/runs/retry?workflow=broken&code=')).status).toBe(400)
+    await world.pass(100)
+    const { task } = await get('POST /api/runs/retry', '?from=0&rate=1&background=true')
+    await world.pass(1500)
+    expect((await get('GET /api/runs/tasks')).items).toMatchObject([{ id: task, state: 'running', total: 6 }])
+    expect((await get('GET /api/runs/tasks', '?workflow=broken')).items).toEqual([])
+    const some = granted('admin:workflow:broken')
+    for (const place of ['GET /api/runs/tasks', `POST /api/runs/task/stop?id=${task}`, 'POST /api/runs/retry?from=0'])
+      expect((await ask(place, some)).status).toBe(403)
+    await get('POST /api/runs/task/stop', `?id=${task}`)
+    await get('POST /api/runs/retry', '?workflow=broken&rate=1&background=true')
+    await world.pass(10_000)
+    expect((await get('GET /api/runs/tasks')).items).toMatchObject([{ state: 'stopped', changed: 3 }])
+    expect((await get('GET /api/runs/tasks', '?workflow=broken')).items).toMatchObject([{ state: 'done', changed: 6 }])
   })
 
   test('a token for all namespaces changes runs by label only in one workflow, because it would miss the others', async () => {

@@ -1,26 +1,34 @@
-/** Cancels, kills, resumes or deletes the runs that have some labels. */
+/** Cancels, kills, resumes, retries or deletes the runs of a selection. */
 
-import { badArgument } from '../../../base/argument.ts'
+import { badArgument, checkFunction, invalidArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import { isTransient } from '../../../call/retry.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { CALL_OPTIONS, callOf, checkedCall, refuseUndefined } from '../../data/call.ts'
 import { endOfPrefix } from '../../data/key.ts'
-import type { DeletedRuns, RunSelection, RunState, RunSummary } from '../definition/handle.ts'
+import { decodeFailure } from '../../message/failure-record.ts'
+import { rateOf } from '../../message/queue.ts'
+import type { DeletedRuns, RunRetryOptions, RunState, RunSummary } from '../definition/handle.ts'
+import { checkLabel } from '../definition/limits.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import { indexPrefix } from '../history/index-entry.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
 import { WorkflowHandle } from './handle.ts'
 import { checkEngine, checkedSearch, hasLabels, type Search, scanRuns, workflowNames } from './list.ts'
+import { retryRun } from './retry.ts'
 
 export type RunAction = 'cancel' | 'kill' | 'resume' | 'delete'
+export type Action = RunAction | 'retry'
 
-const SELECTING = ['workflow', 'state', 'from', 'until']
-const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'labels', ...SELECTING])
+const SELECTING = ['workflow', 'state', 'from', 'until', 'labels']
+const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, ...SELECTING])
+const RETRY_OPTIONS: ReadonlySet<string> = new Set([...OPTIONS, 'code', 'rate', 'onProgress'])
+const STATES: Record<string, RunState[]> = { resume: ['paused', 'stuck'], retry: ['failed', 'running', 'waiting'] }
 const AT_ONCE = 32
 /** The clocks of two programs differ by at most this time. */
 const SKEW_MS: Millis = 2000
@@ -28,43 +36,56 @@ const SKEW_MS: Millis = 2000
 type Place = Pick<RunSummary, 'workflow' | 'id'>
 
 /** One call. It reads the index again until it finds no further run, because a run moves there when its state changes. */
-export class ByLabel {
+export class ManyRuns {
   readonly #parts: WorkflowParts
   readonly #commanderOf: (workflow: string) => Commander
-  readonly #action: RunAction
-  readonly #search: Search
+  readonly #action: Action
+  readonly #search: Search & Pick<RunRetryOptions, 'code'>
   readonly #call: CallOptions
+  readonly #rate: ReturnType<typeof rateOf>
   readonly #workflows = new Map<string, WorkflowHandle>()
   /** The runs that were visited, and whether they have changed. */
   readonly #seen = new Map<string, boolean>()
   /** Later starts are left alone, so that a flood of them cannot keep the call from ending. */
   #until: number | undefined
   #changed = 0
+  /** When the `rate` admits the next run. */
+  #nextAt: Millis = 0
   #failure: { readonly run: Place; readonly error: TroupeError } | undefined
 
-  constructor(parts: WorkflowParts, commanderOf: (name: string) => Commander, action: RunAction, given: RunSelection) {
-    const options = checkedCall(`workflows.${action}`, given, OPTIONS)
-    refuseUndefined(`workflows.${action}`, options, SELECTING)
+  constructor(parts: WorkflowParts, commanderOf: (name: string) => Commander, action: Action, given: RunRetryOptions) {
+    const options = checkedCall(`workflows.${action}`, given, action === 'retry' ? RETRY_OPTIONS : OPTIONS)
+    refuseUndefined(`workflows.${action}`, options, [...SELECTING, 'code'])
     this.#search = checkedSearch(options)
-    if (this.#search.labels.length === 0)
+    const { workflow, labels, from, until, code } = this.#search
+    if (code !== undefined) checkLabel('code', code)
+    if (labels.length === 0 && action !== 'retry')
       throw badArgument('labels', "at least one label, such as { customer: 'ann' }", options.labels)
+    if (labels.length === 0 && (workflow ?? from ?? until ?? code) === undefined)
+      throw invalidArgument('a retry needs a selection: give a workflow, a label, a time or an error code')
     checkEngine(parts)
     refuseWithin(parts.driver, `\`workflows.${action}\``)
     this.#parts = parts
     this.#commanderOf = commanderOf
     this.#action = action
     this.#call = callOf(options)
+    this.#rate = rateOf(options.rate)
   }
 
   /** Resolves with the number of changed runs. */
-  async order(): Promise<number> {
-    const isOpen = (state: RunState): boolean =>
-      this.#action === 'resume' ? state === 'paused' || state === 'stuck' : !hasEnded({ state })
-    const states = this.#search.states.filter(isOpen)
+  async order(onProgress?: RunRetryOptions['onProgress']): Promise<number> {
+    if (onProgress !== undefined) checkFunction('onProgress', onProgress)
+    const states = this.#search.states.filter((state) => STATES[this.#action]?.includes(state) ?? !hasEnded({ state }))
+    let total = 0
     await this.#reporting(async () => {
+      if (onProgress !== undefined) for await (const _ of this.#scan(states)) total++
       for (let known = -1; known < this.#seen.size; ) {
         known = this.#seen.size
-        await this.#each(states, async (run) => this.#seen.has(keyOf(run)) || this.#order(run, states))
+        await this.#each(states, async (run) => {
+          if (this.#seen.has(keyOf(run))) return
+          await this.#order(run, states)
+          onProgress?.({ changed: this.#changed, total: Math.max(total, this.#changed) })
+        })
       }
     })
     return this.#changed
@@ -77,7 +98,8 @@ export class ByLabel {
     const remaining = new Set<string>()
     await this.#reporting(async () => {
       await this.#each(finished, async (run) => {
-        if ((await this.#selected(run, finished)) !== undefined && (await this.#change(run))) this.#changed++
+        const head = await this.#selected(run, finished)
+        if (head !== undefined && (await this.#change(run, head))) this.#changed++
       })
       await this.#each(states, async (run) => (await this.#selected(run, states)) && remaining.add(keyOf(run)))
     })
@@ -85,7 +107,8 @@ export class ByLabel {
   }
 
   /**
-   * Stops a selected parent before its child, whose end would otherwise let the parent's code go on.
+   * Stops a selected parent before its child, whose end would otherwise let the parent's code go on. A retried parent
+   * takes up its failed child itself, when it has repeated the steps before it.
    *
    * @param nonce that of the parent, if the order is for the sake of its child
    */
@@ -94,28 +117,38 @@ export class ByLabel {
     if (nonce === undefined) this.#seen.set(key, false)
     const head = await this.#selected(run, states)
     if (head === undefined || (nonce ?? head.nonce) !== head.nonce) return
-    const { parent } = head
+    if (this.#action === 'retry' && nonce !== undefined && this.#seen.has(key)) return
+    if (!this.#seen.has(key)) this.#seen.set(key, false)
+    const { parent, state } = head
     if (parent !== undefined && this.#action !== 'resume' && this.#seen.get(keyOf(parent)) !== true)
       await this.#order(parent, states, parent.nonce)
-    if (!(await this.#change(run)) || this.#seen.get(key) === true) return
+    if (state === 'failed' && parent !== undefined && this.#seen.has(keyOf(parent))) return
+    if (!(await this.#change(run, head)) || this.#seen.get(key) === true) return
     this.#seen.set(key, true)
     this.#changed++
   }
 
-  #change({ workflow, id }: Place): Promise<boolean> {
-    const run = this.#workflowOf(workflow).run(id)
-    return run[this.#action](this.#call).catch((error) => !isTroupeError(error, 'NOT_FOUND') && Promise.reject(error))
+  async #change({ workflow, id }: Place, head: Head): Promise<boolean> {
+    const [action, call, runs] = [this.#action, this.#call, this.#workflowOf(workflow)]
+    const now = this.#parts.clock.now()
+    const waitMs = Math.max(0, this.#nextAt - now)
+    this.#nextAt = now + waitMs + this.#rate.per / this.#rate.limit
+    if (waitMs > 0) await pause(this.#parts, waitMs, call.signal)
+    const changing = action === 'retry' ? retryRun(runs.commander, id, head, call) : runs.run(id)[action](call)
+    return changing.catch((error) => !isTroupeError(error, 'NOT_FOUND') && Promise.reject(error))
   }
 
   /** Reads the head of a run, if the run is selected. */
   async #selected({ workflow, id }: Place, states: readonly RunState[]): Promise<Head | undefined> {
     const { head } = await this.#workflowOf(workflow).commander.store.readHead(id, this.#call)
     if (head === undefined || !hasLabels(head, this.#search.labels)) return undefined
-    return this.#fits({ workflow, state: head.state, startedAt: head.startedAt }, states) ? head : undefined
+    return this.#fits({ ...head, workflow, error: decodeFailure(head.error) }, states) ? head : undefined
   }
 
-  #fits(run: Pick<RunSummary, 'workflow' | 'state' | 'startedAt'>, states: readonly RunState[]): boolean {
-    const { workflow = run.workflow, from = 0, until = Number.POSITIVE_INFINITY } = this.#search
+  #fits(run: Omit<RunSummary, 'id'>, states: readonly RunState[]): boolean {
+    const { workflow = run.workflow, from = 0, until = Number.POSITIVE_INFINITY, code } = this.#search
+    if (this.#action === 'retry' && run.error === undefined) return false
+    if (code !== undefined && code !== run.error?.code && code !== run.error?.status?.toString()) return false
     const isInTime = run.startedAt >= from && run.startedAt < Math.min(until, this.#until ?? until)
     return isInTime && run.workflow === workflow && states.includes(run.state)
   }
