@@ -247,6 +247,12 @@ const REAL_NODES = {
     size: { counts: 'orders', default: 100_000, least: 1000 },
     options: ['postgres'],
   },
+  outage: {
+    checks: 'one command finishes the runs that an outage has failed, and repeats no step that was not undone',
+    files: ['test/process/outage.test.ts'],
+    size: { counts: 'runs', default: 10_000 },
+    options: ['postgres'],
+  },
   migration: {
     checks: 'an application moves to PostgreSQL and back under load, and writes pause for at most 10 s',
     files: ['test/adapter/migration/under-load.test.ts'],

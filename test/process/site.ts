@@ -73,6 +73,11 @@ export class Site {
     await Promise.all(starting)
   }
 
+  /** The options with which the command line reaches the site. */
+  get flags(): readonly string[] {
+    return [this.server ? '--engine' : '--connect', this.#addresses.join()]
+  }
+
   /** Throws if the program has ended by itself. */
   program(name: string): OsProcess {
     const program = required(this.#programs.get(name), 'a program')
