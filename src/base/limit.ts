@@ -33,11 +33,11 @@ export const TURN_LIMIT_MS = 8000
 export const TTL_LIMIT_MS = 315_576_000_000
 /** The most keys of `getMany`, `setMany` and `deleteMany`. */
 export const MANY_KEYS_LIMIT = 10_000
-/** The most bytes of the values of `setMany` together. */
+/** The most bytes of the values of `setMany`, a transaction, a handler or a flow together. */
 export const MANY_LIMIT_BYTES: number = 32 * 1024 * 1024
 /** The most arrays and objects in the body of an HTTP request. Parsing needs about 100 bytes of memory for each. */
 export const BODY_PARTS_LIMIT = 500_000
+/** The most items in the JSON of a value of 1 MiB, with its record. Each takes at least a byte of the value. */
+export const JSON_ITEMS_LIMIT = 1_100_000
 /** The most decimal digits of a bigint in a text. */
 export const DIGITS_LIMIT = 10_000
-/** The most characters of all patterns with the flag `u` or `v` in the body of an HTTP request. Each can take 30 µs. */
-export const PATTERNS_LIMIT = 10_000

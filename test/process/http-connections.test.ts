@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
+import { bodyBudget } from '../../src/tool/telemetry/bodies.ts'
 import { HttpServer } from '../../src/tool/telemetry/http-server.ts'
 import { until } from './os-process.ts'
 
@@ -17,7 +18,12 @@ function ask(port: number, path: string): Promise<IncomingMessage | undefined> {
 }
 
 test('while clients hold all connections of the HTTP server, health checks and metrics get answers, and others are told to try again', async () => {
-  const server = await HttpServer.open('127.0.0.1:0', async () => ({ status: 200, headers: {}, body: '' }), MOST)
+  const server = await HttpServer.open(
+    '127.0.0.1:0',
+    async () => ({ status: 200, headers: {}, body: '' }),
+    bodyBudget(new Int32Array(1), 256),
+    MOST,
+  )
   const held = Array.from({ length: MOST }, () => connect(server.port, '127.0.0.1'))
   try {
     for (const socket of held) socket.write('GET /api/queues HTTP/1.1\r\nhost: localhost\r\n\r\n')

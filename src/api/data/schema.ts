@@ -1,8 +1,9 @@
 /** Validates values with any library that implements Standard Schema. */
 
 import { equalBytes } from '../../base/binary/bytes.ts'
-import { TroupeError } from '../../base/error.ts'
-import type { Encoder } from '../../base/value/codec.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
+import { type Encoder, ValueCodec } from '../../base/value/codec.ts'
 import { isPromise } from './waiting.ts'
 
 /**
@@ -46,6 +47,22 @@ export function validate<Output>(
 ): Output | Promise<Output> {
   const result = schema['~standard'].validate(value)
   return isPromise(result) ? Promise.resolve(result).then((late) => accept(late, where)) : accept(result, where)
+}
+
+const MEASURING = new ValueCodec()
+
+/**
+ * Returns the bytes of an encoded value. While a schema still checks it, they are estimated from the given value. Its
+ * rejection then counts as handled, because nobody awaits a value if their sum is refused.
+ */
+export function bytesOf(encoded: Uint8Array | { payload: Uint8Array } | Promise<unknown>, given: unknown): number {
+  if (!(encoded instanceof Promise)) return 'payload' in encoded ? encoded.payload.length : encoded.length
+  encoded.catch(() => undefined)
+  try {
+    return MEASURING.encode(given).length
+  } catch (error) {
+    return isTroupeError(error, 'TOO_LARGE') ? VALUE_LIMIT_BYTES : 0
+  }
 }
 
 interface Gate {

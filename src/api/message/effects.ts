@@ -7,13 +7,14 @@ import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/a
 import { FLOW_HEADER, type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
 import type { Millis } from '../../base/time.ts'
+import { checkTotal } from '../../base/value/value-size.ts'
 import type { CallOptions, Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import { checkKeyOf, checkValue } from '../data/key.ts'
 import { checkedExpiry, EXPIRY_OPTIONS, expiryOf, type Lifetime } from '../data/map/expiry.ts'
 import type { MapDefinition } from '../data/map/map.ts'
 import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
-import { whenValid } from '../data/schema.ts'
+import { bytesOf, whenValid } from '../data/schema.ts'
 import type { ValuesOption } from '../data/values.ts'
 import { isLostResult, lostResult } from './lost-result.ts'
 import { checkDueInTime, outgoingMessage, outgoingRecord, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
@@ -26,6 +27,7 @@ const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 /** How long the result of a request is kept at least, so that its caller can still read it. */
 const REQUESTED_KEEP_MS: Millis = 60_000
 
+type Pending = Effect | Promise<Effect>
 export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer' | 'definitions' | 'log'>
 
 /** Throws for a key that transactions and handlers cannot use. */
@@ -49,11 +51,14 @@ export class EffectBuffer {
   readonly #parts: EffectParts
   readonly #codec: MessageParts['codec']
   readonly #left: () => CallOptions
-  readonly #pending: (Effect | Promise<Effect>)[] = []
+  readonly #pending: Pending[] = []
   /** The changes of maps by map and key. Only the last change of a key counts. */
-  readonly #changes = new Map<string, Effect | Promise<Effect>>()
+  readonly #changes = new Map<string, Pending>()
   #result: Extract<Effect, { type: 'result' }> | undefined
   #hasResult = false
+  /** The bytes of all values, and of the last value of each changed key. */
+  #bytes = 0
+  #sizes: Map<string, number> | undefined
   /** The written maps that have a `limit`. */
   #limited: Set<Lifetime & { readonly name: string }> | undefined
   /** Whether some effects wait for an asynchronous schema. */
@@ -87,6 +92,7 @@ export class EffectBuffer {
     const message = outgoingMessage(queue, value, options, this.#codec.for(queue))
     const { name, rules } = queue
     const effect = (sent: Awaited<typeof message>): Effect => ({ type: 'send', queue: { name, rules }, message: sent })
+    this.#count(bytesOf(message, value))
     this.#add(message instanceof Promise ? message.then(effect) : effect(message))
   }
 
@@ -102,28 +108,33 @@ export class EffectBuffer {
     const { name, schema } = map
     checkValue(key, value)
     const codec = this.#codec.for(map)
-    const change = whenValid<Effect>({ schema, codec }, value, `the value for '${key}'`, (valid) => ({
+    const change = whenValid<Effect & { type: 'set' }>({ schema, codec }, value, `the value for '${key}'`, (valid) => ({
       type: 'set',
       map: name,
       key,
       value: codec.encode(valid),
       ...expiry,
     }))
+    const bytes = bytesOf(change instanceof Promise ? change : change.value, value)
     const earlier = expiry.keepTtl === true ? this.changeOf(name, key) : undefined
-    this.#change(map, key, earlier === undefined ? change : keepingTtl(earlier, change))
+    this.#change(map, key, earlier === undefined ? change : keepingTtl(earlier, change), bytes)
     if (map.limit !== undefined) this.#limited = (this.#limited ?? new Set()).add(map)
   }
 
   delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void {
     checkEntry(map, key)
-    this.#change(map, key, { type: 'delete', map: map.name, key })
+    this.#change(map, key, { type: 'delete', map: map.name, key }, 0)
   }
 
-  #change<Value, Input>(map: MapDefinition<Value, Input>, key: string, change: Effect | Promise<Effect>): void {
+  #change<Value, Input>(map: MapDefinition<Value, Input>, key: string, change: Pending, bytes: number): void {
     const passed = this.#parts.definitions?.use(map)?.pass(this.#left())
     const effect = passed === undefined ? change : Promise.all([change, passed]).then(([valid]) => valid)
     this.#watch(effect)
-    this.#changes.set(entryName(map.name, key), effect)
+    const entry = entryName(map.name, key)
+    this.#sizes ??= new Map()
+    this.#count(bytes - (this.#sizes.get(entry) ?? 0))
+    this.#sizes.set(entry, bytes)
+    this.#changes.set(entry, effect)
   }
 
   publish<Value, Input>(topic: TopicDefinition<Value, Input>, value: Input, options: PublishOptions): void {
@@ -133,6 +144,7 @@ export class EffectBuffer {
     const record = outgoingRecord(topic, value, options, this.#codec.for(topic))
     const { name, rules } = topic
     const effect = (sent: OutgoingRecord): Effect => ({ type: 'publish', topic: { name, rules }, ...sent })
+    this.#count(bytesOf(record, value))
     this.#add(record instanceof Promise ? record.then(effect) : effect(record))
   }
 
@@ -187,7 +199,7 @@ export class EffectBuffer {
   }
 
   /** Returns the latest change of a key, if there is one. */
-  changeOf(map: string, key: string): Effect | Promise<Effect> | undefined {
+  changeOf(map: string, key: string): Pending | undefined {
     return this.#changes.size === 0 ? undefined : this.#changes.get(entryName(map, key))
   }
 
@@ -214,7 +226,11 @@ export class EffectBuffer {
     for (const map of this.#limited ?? []) this.#parts.trimmer.written(map)
   }
 
-  #add(effect: Effect | Promise<Effect>): void {
+  #count(bytes: number): void {
+    this.#bytes = checkTotal('a transaction or a handler', this.#bytes + bytes)
+  }
+
+  #add(effect: Pending): void {
     this.#watch(effect)
     this.#pending.push(effect)
   }
@@ -223,7 +239,7 @@ export class EffectBuffer {
    * Keeps a rejected effect from counting as an unhandled rejection, because `all` awaits the effects only after the
    * handler has returned.
    */
-  #watch(effect: Effect | Promise<Effect>): void {
+  #watch(effect: Pending): void {
     if (!(effect instanceof Promise)) return
     this.isAsync = true
     effect.catch(() => undefined)
@@ -231,18 +247,18 @@ export class EffectBuffer {
 }
 
 /** An effect that still waits for its schema may have a key. */
-function hasOrder(effect: Effect | Promise<Effect>): boolean {
+function hasOrder(effect: Pending): boolean {
   if (effect instanceof Promise) return true
   if (effect.type === 'send') return effect.message.key !== '' || effect.message.deduplication !== undefined
   return effect.type === 'publish' && effect.key !== ''
 }
 
-function isOfTransaction(effect: Effect | Promise<Effect>): effect is Exclude<Effect, { type: 'result' | 'arrive' }> {
+function isOfTransaction(effect: Pending): effect is Exclude<Effect, { type: 'result' | 'arrive' }> {
   return !(effect instanceof Promise) && effect.type !== 'result' && effect.type !== 'arrive'
 }
 
 /** Gives a write with `keepTtl` the time that the change which it replaces would have left. */
-function keepingTtl(earlier: Effect | Promise<Effect>, later: Effect | Promise<Effect>): Effect | Promise<Effect> {
+function keepingTtl(earlier: Pending, later: Pending): Pending {
   if (earlier instanceof Promise || later instanceof Promise)
     return Promise.all([earlier, later]).then((both) => keepingTtl(...both))
   if (later.type !== 'set') return later

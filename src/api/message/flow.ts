@@ -6,9 +6,11 @@ import type { Duration } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
 import { CHILDREN_LIMIT } from '../../base/limit.ts'
 import type { ValueCodec } from '../../base/value/codec.ts'
+import { checkTotal } from '../../base/value/value-size.ts'
 import type { DeathReason, EndOfChild, Flows, IfDead, OutgoingChild, OutgoingFlow } from '../../contract/contract.ts'
 import { outlineHeader } from '../../contract/convention/flow.ts'
 import { checkBound } from '../data/key.ts'
+import { bytesOf } from '../data/schema.ts'
 import { decodeFailure, type FailureRecord } from './failure-record.ts'
 import { keptResult } from './lost-result.ts'
 import { checkDueInTime, outgoingMessage, SEND_OPTIONS } from './outgoing.ts'
@@ -78,6 +80,7 @@ export class ChildList implements FlowChildren {
   readonly #parts: Pick<MessageParts, 'codec' | 'clock'>
   readonly #ttl: Duration | undefined
   readonly #children: Promise<OutgoingChild>[] = []
+  #bytes = 0
 
   /** @param ttl the time to live of the flow */
   constructor(parts: Pick<MessageParts, 'codec' | 'clock'>, ttl: Duration | undefined) {
@@ -109,6 +112,7 @@ export class ChildList implements FlowChildren {
     const added = message instanceof Promise ? message.then(child) : Promise.resolve(child(message))
     // Mark a rejection as handled until `all` awaits this promise.
     added.catch(() => undefined)
+    this.#bytes = checkTotal('a flow', this.#bytes + bytesOf(message, value))
     this.#children.push(added)
   }
 }

@@ -1,11 +1,12 @@
 /** Sends any number of messages or records in order, and as many at a time as a driver accepts. */
 
 import { isTroupeError, TroupeError } from '../../base/error.ts'
-import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
+import { MANY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
 import type { HeldLine } from '../data/map/write-queue.ts'
+import { bytesOf } from '../data/schema.ts'
 
-/** How many messages are validated together before the first of them is sent. */
+/** How many messages are validated together before the first of them is sent, unless they are large. */
 const CHECKED_AT_ONCE = 1024
 /** The most messages and bytes that are under way at once, a small part of what a driver accepts. */
 const MESSAGES_LIMIT = 2048
@@ -52,12 +53,17 @@ export async function sendAll<Input, Message extends { readonly payload: Uint8Ar
     }
     bytes -= length
   }
+  let checkedBytes = 0
   const check = async (value: Input): Promise<Message> => {
     const message = prepare(value)
+    checkedBytes += bytesOf(message, value)
     return message instanceof Promise ? wait(message, 'the schema') : message
   }
-  for (let from = 0; from < values.length && failures.length === 0; from += CHECKED_AT_ONCE) {
-    const checked = Promise.all(values.slice(from, from + CHECKED_AT_ONCE).map(check))
+  for (let next = 0; next < values.length && failures.length === 0; checkedBytes = 0) {
+    const some: Promise<Message>[] = []
+    while (next < values.length && some.length < CHECKED_AT_ONCE && checkedBytes < MANY_LIMIT_BYTES)
+      some.push(check(values[next++] as Input))
+    const checked = Promise.all(some)
     const earlier = held?.earlier && wait(held.earlier, 'an earlier call for this key')
     const [messages = []] = await Promise.all([checked, earlier]).catch((error: unknown) => {
       failures.push(error)

@@ -257,6 +257,13 @@ export class ByteReader {
     return length > SHORT_TEXT ? decode(this.bytes.subarray(from, this.at)) : this.#short(from, this.at)
   }
 
+  /** Reads `count` items. `Array.from` would allocate them all first, whatever number the bytes claim. */
+  list<Item>(count: number, read: () => Item): Item[] {
+    const items: Item[] = []
+    while (items.length < count) items.push(read())
+    return items
+  }
+
   /**
    * Reads a text like `text`, and returns `expected` if it is that text. Commands in a row mostly have the same name,
    * and a known string needs no memory and no new hash.

@@ -95,17 +95,21 @@ export class FrameReader {
       return from + here
     }
     if (here === 0) return from
-    this.#body ??= this.#bufferFor(length)
+    const filled = this.#bodyFilled + here
+    if (this.#body === undefined || this.#body.length < filled) this.#body = this.#bufferFor(length, filled)
     this.#body.set(chunk.subarray(from, from + here), this.#bodyFilled)
-    this.#bodyFilled += here
+    this.#bodyFilled = filled
     if (here === missing) this.#finish(receive)
     return from + here
   }
 
-  #bufferFor(length: number): Uint8Array {
-    if (this.#spare === undefined) return new Uint8Array(length)
-    if (this.#spare.length < length) this.#spare = new Uint8Array(length)
-    return this.#spare.subarray(0, length)
+  /** The buffer of a very long frame grows with its bytes, because its length may be damaged. */
+  #bufferFor(length: number, filled: number): Uint8Array {
+    const size = Math.min(length, 4 * Math.max(FRAME_LIMIT_BYTES, filled))
+    if (this.#spare !== undefined && this.#spare.length < size) this.#spare = new Uint8Array(size)
+    const body = this.#spare?.subarray(0, size) ?? new Uint8Array(size)
+    if (this.#body !== undefined) body.set(this.#body)
+    return body
   }
 
   #finish(receive: (frame: Uint8Array) => void): void {

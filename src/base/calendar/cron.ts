@@ -1,6 +1,7 @@
 import { Cron } from 'croner'
 import { badArgument, nearestName } from '../argument.ts'
 import { messageOf } from '../error.ts'
+import { KEY_LIMIT_BYTES } from '../limit.ts'
 import { type Calendar, daysOf, isCalendar, neverFires, readCalendar } from './calendar.ts'
 import { civilOf } from './civil.ts'
 import { PlainCrons, readField } from './plain-cron.ts'
@@ -19,6 +20,8 @@ const ZONE_RULE = "an IANA name such as 'Europe/Berlin'"
 /** Refuses a new rule that would fire at other times than its author meant. Stored rules skip this check. */
 export function checkedCron(cron: string, timeZone: string): { readonly cron: string; readonly timeZone: string } {
   if (typeof cron !== 'string') throw badArgument('cron', "a string such as '0 3 * * *'", cron)
+  if (cron.length > KEY_LIMIT_BYTES || new TextEncoder().encode(cron).length > KEY_LIMIT_BYTES)
+    throw badArgument('cron', `at most ${KEY_LIMIT_BYTES} bytes long`, cron, { remedy: 'use ranges and steps' })
   if (typeof timeZone !== 'string' || FOREIGN_ZONE.test(timeZone)) throw badArgument('timeZone', ZONE_RULE, timeZone)
   // AWS requires a `?` for one of its two days. With seconds first, these fields are the hour and the month.
   const fields = cron.trim().split(/\s+/)

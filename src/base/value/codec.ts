@@ -6,7 +6,7 @@ import { malformed } from '../binary/bytes.ts'
 import { DATE_PROTOTYPE, dateAt } from '../calendar/date.ts'
 import { isTroupeError, TroupeError } from '../error.ts'
 import { lazy } from '../lazy.ts'
-import { VALUE_LIMIT_BYTES } from '../limit.ts'
+import { PAYLOAD_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../limit.ts'
 import type { LossCheck } from './loss-check.ts'
 import { lossOf } from './lost-value.ts'
 import { NOT_SHORT, ShortDecoder, ShortEncoder } from './short-value.ts'
@@ -89,14 +89,14 @@ export class ValueCodec {
   encoder(limit: number | undefined, pool?: BytePool): Encoder {
     return {
       encode: (value) => this.encode(value, limit, pool),
-      convert: (value) => this.convert(value),
+      convert: (value) => this.convert(value, limit),
       unchecked: { encode: (value) => this.unchecked.encode(value, limit) },
     }
   }
 
-  /** Applies JSON's rules, if this codec has them. `encode` does so itself. */
-  convert(value: unknown): unknown {
-    return this.rules?.isJson === true ? this.rules.losses.throughJson(value, this.rules.isLenient) : value
+  /** Applies JSON's rules, if this codec has them. `encode` does so itself. A replay takes what it took before. */
+  convert(value: unknown, limit: number = this.rules?.isLenient === true ? PAYLOAD_LIMIT_BYTES : this.#limit): unknown {
+    return this.rules?.isJson === true ? this.rules.losses.throughJson(value, limit, this.rules.isLenient) : value
   }
 
   #with(changed: Partial<CodecRules>): ValueCodec {
@@ -113,7 +113,7 @@ export class ValueCodec {
    */
   encode(value: unknown, limit: number = this.#limit, pool?: BytePool): Uint8Array {
     try {
-      return this.#encode(this.convert(value), limit, pool)
+      return this.#encode(this.convert(value, limit), limit, pool)
     } catch (cause) {
       if (isTroupeError(cause)) throw cause
       const why = cause instanceof Error ? cause.message : 'see `cause`'

@@ -7,7 +7,9 @@ import { VALUE_LIMIT_DEPTH } from '../limit.ts'
 /** A level of a value takes up to three levels of JSON, as in `{"$map":[[…]]}`. A few more are for the body around it. */
 const MOST_LEVELS = 3 * VALUE_LIMIT_DEPTH + 8
 const [QUOTE, BACKSLASH, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [34, 92, 91, 93, 123, 125]
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g
+const COMMA = 44
+/** A pattern for a whole string would overflow the stack of V8's matcher if the string has millions of escapes. */
+const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g
 const MAY_BE_ROUNDED = /\d{16}|[eE]\+?\d{3}/
 const SHOWN_DIGITS = 80
 const INTEGER = /^-?\d+$/
@@ -18,8 +20,10 @@ const INTEGER = /^-?\d+$/
  */
 export function roundedNumber(text: string): string | undefined {
   if (!MAY_BE_ROUNDED.test(text)) return undefined
-  for (const [part] of text.matchAll(STRING_OR_NUMBER)) {
-    if (part.startsWith('"')) continue
+  let isInString = false
+  for (const [part] of text.matchAll(ESCAPE_QUOTE_OR_NUMBER)) {
+    if (part === '"') isInString = !isInString
+    if (isInString || part === '"') continue
     const value = Number(part)
     if (!Number.isFinite(value) || (INTEGER.test(part) && BigInt(part) !== BigInt(value)))
       return part.length > SHOWN_DIGITS ? `${part.slice(0, SHOWN_DIGITS)}…` : part
@@ -27,23 +31,36 @@ export function roundedNumber(text: string): string | undefined {
   return undefined
 }
 
-/**
- * Refuses JSON that is nested too deeply, or has too many arrays and objects, without building any of them.
- *
- * @param what the text, as the subject of an error message
- */
-export function checkNesting(text: string, what: string, mostParts: number = Number.POSITIVE_INFINITY): void {
-  let [levels, parts, isInString] = [0, 0, false]
+/** How many arrays and objects a text may have, and how many items in all of them. */
+export interface JsonLimits {
+  readonly parts: number
+  readonly items: number
+  readonly remedy: string
+}
+
+/** Counts the levels, the arrays and objects, and the items of JSON, without building any of them. */
+export function measureJson(text: string): Readonly<Record<'levels' | 'parts' | 'items', number>> {
+  let [level, levels, parts, items, isInString] = [0, 0, 0, 1, false]
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at)
     if (code === QUOTE) isInString = !isInString
     else if (isInString) at += code === BACKSLASH ? 1 : 0
-    else if (code === CLOSE_ARRAY || code === CLOSE_OBJECT) levels--
+    else if (code === COMMA) items++
+    else if (code === CLOSE_ARRAY || code === CLOSE_OBJECT) level--
     else if (code === OPEN_ARRAY || code === OPEN_OBJECT) {
-      if (++levels > MOST_LEVELS)
-        throw invalidArgument(`${what} is nested more than ${VALUE_LIMIT_DEPTH} levels deep: make it flatter`)
-      if (++parts > mostParts)
-        throw new TroupeError('TOO_LARGE', `${what} must have at most ${mostParts} arrays and objects: divide it`)
+      levels = Math.max(levels, ++level)
+      parts++
     }
   }
+  return { levels, parts, items }
+}
+
+/** Refuses JSON that is nested too deeply, or has too many parts or items. `what` is the subject of the message. */
+export function checkNesting(text: string, what: string, most: JsonLimits): void {
+  const { levels, parts, items } = measureJson(text)
+  if (levels > MOST_LEVELS)
+    throw invalidArgument(`${what} is nested more than ${VALUE_LIMIT_DEPTH} levels deep: make it flatter`)
+  if (parts <= most.parts && items <= most.items) return
+  const limit = parts > most.parts ? `${most.parts} arrays and objects` : `${most.items} items`
+  throw new TroupeError('TOO_LARGE', `${what} must have at most ${limit}: ${most.remedy}`)
 }

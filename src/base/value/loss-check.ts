@@ -3,6 +3,7 @@
 import { RecentNames } from '../collection/recent-names.ts'
 import { messageOf, TroupeError } from '../error.ts'
 import { classOf, HiddenContent, kindOf } from './hidden-content.ts'
+import { ValueSize } from './value-size.ts'
 
 /** How many objects of a shape are examined before sampling begins. */
 const FIRST_LOOKS = 1000
@@ -77,10 +78,16 @@ export class LossCheck {
     for (const [value, path, what] of found) this.#note(value, path, what, remedyFor(value))
   }
 
-  /** Does what `JSON.stringify` does, but refuses or reports the objects that lose content. */
-  stringify(root: unknown, isLenient = false, replace?: Replacer): string {
+  /**
+   * Does what `JSON.stringify` does, but refuses or reports the objects that lose content. Stops when the value cannot
+   * fit into `limit` bytes: JSON spells out each hole of an array, and each use of a shared object.
+   */
+  stringify(root: unknown, limit: number, isLenient = false, replace?: Replacer): string {
     const paths = new Map<object, string>()
+    const size = new ValueSize(limit)
     const look = (holder: object, key: string, part: unknown): unknown => {
+      if (part !== undefined || Array.isArray(holder)) size.add(typeof part === 'string' ? 1 + part.length : 1)
+      if (Array.isArray(part)) size.checkList(part.length)
       if (!isObject(part) && typeof part !== 'bigint') return part
       const path = pathOf(paths.get(holder), holder, key)
       if (typeof part === 'bigint') throw refusal(path, 'is a BigInt, which JSON does not have')
@@ -98,9 +105,9 @@ export class LossCheck {
   }
 
   /** Returns the value as it comes back from JSON. One that has no JSON at all, such as undefined, stays as it is. */
-  throughJson(value: unknown, isLenient?: boolean): unknown {
+  throughJson(value: unknown, limit: number, isLenient?: boolean): unknown {
     try {
-      const text: string | undefined = this.stringify(value, isLenient)
+      const text: string | undefined = this.stringify(value, limit, isLenient)
       return text === undefined ? value : JSON.parse(text)
     } catch (cause) {
       if (cause instanceof TroupeError) throw cause

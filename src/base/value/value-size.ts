@@ -1,4 +1,5 @@
 import { TroupeError } from '../error.ts'
+import { MANY_LIMIT_BYTES } from '../limit.ts'
 
 /**
  * Adds up the fewest bytes that the parts of a value take, to refuse a value that is too large before it is encoded.
@@ -27,6 +28,13 @@ export class ValueSize {
     this.add(length)
     this.#bytes -= length
   }
+}
+
+/** Returns `bytes`, the sum of the values that a call has encoded so far, or refuses the call. */
+export function checkTotal(what: string, bytes: number): number {
+  if (bytes <= MANY_LIMIT_BYTES) return bytes
+  const rule = `the values of ${what} may have at most ${MANY_LIMIT_BYTES} bytes together`
+  throw new TroupeError('TOO_LARGE', `${rule}, got at least ${bytes}: make several calls`)
 }
 
 /**

@@ -117,7 +117,7 @@ export class TableBuilder implements ValueTable {
       return [known]
     }
     const depth = (this.#listed[parent]?.depth ?? -1) + 1
-    if (depth > VALUE_LIMIT_DEPTH) this.#refuse(`is nested more than ${VALUE_LIMIT_DEPTH} levels deep`, parent, step)
+    if (depth >= VALUE_LIMIT_DEPTH) this.#refuse(`is nested more than ${VALUE_LIMIT_DEPTH} levels deep`, parent, step)
     const index = this.#listed.push({ value, parent, step, depth }) - 1
     this.#indexes.set(value, index)
     return [index]

@@ -11,11 +11,13 @@ import { repeat } from '../../call/pause.ts'
 import { detach } from '../../platform/system/async-context.ts'
 import { processWide } from '../../platform/system/process-wide.ts'
 import { mountables } from '../../platform/telemetry/mountable.ts'
+import { bodyBytes } from '../../platform/telemetry/telemetry.ts'
 import { checkSite } from '../../tool/server/access/guard.ts'
 import type { Identity } from '../../tool/server/access/token.ts'
 import { type HttpUser, readUser } from '../../tool/server/access/user.ts'
 import type { HttpAnswer, HttpRequest } from '../../tool/server/http/exchange.ts'
 import { failureAnswer } from '../../tool/server/http/failure.ts'
+import { type BodyBudget, bodyBudget } from '../../tool/telemetry/bodies.ts'
 import { respond } from '../../tool/telemetry/http-server.ts'
 import { MountedApi } from '../../tool/telemetry/mounted-api.ts'
 import { parsedBody } from './parsed-body.ts'
@@ -48,6 +50,7 @@ export class Mount<Request> {
   readonly #api: MountedApi
   readonly #authorize: AccessOptions<Request>['authorize']
   readonly #origins: readonly string[]
+  readonly #budget: BodyBudget
 
   constructor(troupe: Pick<Troupe, 'signal'>, { authorize, origins = [] }: AccessOptions<Request>) {
     const program = mountables().get(troupe)
@@ -67,6 +70,7 @@ export class Mount<Request> {
     apis.set(troupe, this.#api)
     this.#authorize = authorize
     this.#origins = origins
+    this.#budget = bodyBudget(bodyBytes(), program.settings.memory)
   }
 
   /**
@@ -103,7 +107,8 @@ export class Mount<Request> {
       const { 'www-authenticate': _, ...kept } = headers
       return { ...others, headers: { ...kept, ...PRIVATE } }
     }
-    respond(incoming, response, answerPrivately, { target, lasting }).catch(() => response.destroy())
+    const serving = { target, lasting, budget: this.#budget }
+    respond(incoming, response, answerPrivately, serving).catch(() => response.destroy())
   }
 
   async #identify(request: Request): Promise<Identity> {

@@ -2,6 +2,7 @@
 
 import { types } from 'node:util'
 import type { BroadcastFlags } from 'socket.io-adapter'
+import { PAYLOAD_LIMIT_BYTES } from '../../base/limit.ts'
 import type { LossCheck } from '../../base/value/loss-check.ts'
 
 /** A record of the topic, with messages of one server. Without pieces, it shows that the server is alive. */
@@ -59,7 +60,7 @@ const ESCAPE = '\0'
 
 /** Writes JSON, so that `toJSON` applies as for local clients, but keeps bytes and dates. */
 export function pack(value: unknown, losses: LossCheck, isLenient = true): string {
-  return losses.stringify(value, isLenient, function (this: Record<string, unknown>, key: string, json: unknown) {
+  return losses.stringify(value, PAYLOAD_LIMIT_BYTES, isLenient, function (key, json) {
     const own = this[key]
     if (typeof own === 'object' && types.isDate(own)) return `${ESCAPE}d${own.getTime()}`
     if (typeof json === 'string') return json.startsWith(ESCAPE) ? `${ESCAPE}s${json}` : json

@@ -1,6 +1,7 @@
 /** The sessions of a web framework. Each is a key with the session as JSON, and expires with its cookie. */
 
 import { checkedDurationOrInfinity, type Duration } from '../../base/duration.ts'
+import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Revision } from '../../contract/contract.ts'
 import { lossCheckOf } from '../warn.ts'
@@ -65,7 +66,7 @@ export class WebSessions<Session extends WithCookie> implements StoreMap<string>
 
   /** The class of the session itself belongs to the framework, which restores it. */
   #textOf(session: Session): string {
-    return this.#losses.stringify('toJSON' in session ? session : { ...session })
+    return this.#losses.stringify('toJSON' in session ? session : { ...session }, VALUE_LIMIT_BYTES)
   }
 
   timeLeft({ cookie }: Session): Millis {

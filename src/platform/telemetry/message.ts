@@ -10,7 +10,7 @@ import type { OtelSettings } from '../otel/settings.ts'
 
 /** The data with which the telemetry thread starts. */
 export interface TelemetryData
-  extends Pick<Settings, 'http' | 'httpHosts' | 'cluster' | 'hasEngine'>,
+  extends Pick<Settings, 'http' | 'httpHosts' | 'cluster' | 'hasEngine' | 'memory'>,
     CredentialSettings {
   readonly otel: OtelSettings
   /** The name of the program. The name of its node replaces the instance as soon as it is known. */
@@ -23,6 +23,8 @@ export interface TelemetryData
   readonly meters: readonly SharedArrayBuffer[]
   /** How much of its log the engine has read and executed; see `EngineSettings`. */
   readonly loaded: Float64Array
+  /** See `bodyBytes`. */
+  readonly bodyBytes: Int32Array
 }
 
 /** Says why this process serves no more requests. */

@@ -19,6 +19,7 @@ import type { SpanRecord } from '../../telemetry/span.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { ProcessLog } from '../log/process-log.ts'
 import { credentialsIn } from '../network/credentials.ts'
+import { processWide } from '../system/process-wide.ts'
 import { startOwnThread, threadFile } from '../thread/thread-file.ts'
 import { httpKey } from './http-key.ts'
 import type { Ending, FromTelemetry, TelemetryData, ToTelemetry } from './message.ts'
@@ -96,6 +97,8 @@ export class Telemetry implements SpanExchange {
       key: http === undefined ? new Uint8Array() : httpKey(settings, (message) => warn(message, 'INSECURE')),
       meters: meters === undefined ? [] : [meters],
       loaded: this.loaded,
+      memory: settings.memory,
+      bodyBytes: bodyBytes(),
     }
     const failed = (error: Error): void => warn(`the telemetry thread has failed: ${error.message}`, 'INTERNAL')
     const needsDrivers = !hasEngine || drivers !== undefined
@@ -213,4 +216,9 @@ export function consoleLink(address: string, token: string): string {
 function urlOf(address: Address): string {
   const isAny = address.host === '0.0.0.0' || address.host === '::'
   return `http://${formatAddress(isAny ? { ...address, host: 'localhost' } : address)}`
+}
+
+/** Counts the bytes that the bodies of HTTP requests take in this process. */
+export function bodyBytes(): Int32Array {
+  return processWide('body bytes', () => new Int32Array(new SharedArrayBuffer(4)))
 }

@@ -9,7 +9,7 @@ import { bindServers } from '../../platform/network/listener.ts'
 import { readHeader, readTarget } from '../server/http/address.ts'
 import type { HttpAnswer, HttpRequest } from '../server/http/exchange.ts'
 import { failureAnswer } from '../server/http/failure.ts'
-import { unpack } from './unpack.ts'
+import { Body, type BodyBudget } from './bodies.ts'
 
 /**
  * How long an idle connection stays open: longer than usual proxies keep it, which would otherwise reuse a connection
@@ -49,7 +49,8 @@ export class HttpServer {
   }
 
   /** Opens the HTTP server. Rejects with `ADDRESS_IN_USE` or `ADDRESS_INVALID`. */
-  static async open(address: string, answer: Answerer, most: number = MOST_CONNECTIONS): Promise<HttpServer> {
+  static async open(address: string, answer: Answerer, budget: BodyBudget, connections?: number): Promise<HttpServer> {
+    const most = connections ?? MOST_CONNECTIONS
     const lasting: Lasting = new Set()
     const admitted = new Set<Socket>()
     const { port, servers } = await bindServers(address, 'http', () => {
@@ -66,7 +67,7 @@ export class HttpServer {
           lasting.add(own)
           response.once('close', () => lasting.delete(own))
           // A failure ends only its request, because the server may share its thread with the application.
-          respond(incoming, response, answerer, { target: incoming.url ?? '', lasting: own }).catch(() =>
+          respond(incoming, response, answerer, { target: incoming.url ?? '', lasting: own, budget }).catch(() =>
             response.destroy(),
           )
         },
@@ -123,13 +124,14 @@ interface Serving {
   readonly target: string
   /** Ends a stream or a long poll. It also aborts at the end of the request. */
   readonly lasting: AbortController
+  readonly budget: BodyBudget
 }
 
 export async function respond(
   incoming: IncomingMessage,
   response: ServerResponse,
   answer: Answerer,
-  { target, lasting }: Serving,
+  { target, lasting, budget }: Serving,
 ): Promise<void> {
   // The client can hang up while the middleware of an application runs.
   if (response.destroyed) return
@@ -141,6 +143,7 @@ export async function respond(
   })
   // Ignore errors of the response: a broken connection also closes it, and the code handles that.
   response.on('error', () => {})
+  const sent = new Body(incoming, budget)
   const ask = async (): Promise<HttpAnswer> =>
     answer({
       method: incoming.method ?? '',
@@ -152,11 +155,13 @@ export async function respond(
       arrivedAt: incoming.socket.localAddress ?? '',
       signal: gone.signal,
       lasting: lasting.signal,
-      body: (limit) => readBody(incoming, limit),
+      body: sent.read,
     })
   const { status, headers, body, undo } = await ask().catch(failureAnswer)
+  sent.release()
   // Close the connection after a body that was not read to its end: the rest would be taken for the next request.
-  const isOver = lasting.signal.aborted || !incoming.complete
+  // Node skips a body that nobody has begun to read. So a client that is still sending gets its 503, and no reset.
+  const isOver = lasting.signal.aborted || (!incoming.complete && (status !== 503 || incoming.readableDidRead))
   for (const [name, value] of Object.entries(headers)) response.setHeader(name, value)
   if (isOver && incoming.httpVersionMajor === 1) response.setHeader('connection', 'close')
   if (undo !== undefined) whenLost(response, incoming.socket, undo)
@@ -202,17 +207,4 @@ function drained(response: ServerResponse): Promise<void> {
     }
     response.on('drain', done).on('close', done)
   })
-}
-
-async function readBody(incoming: IncomingMessage, limit: number): Promise<Uint8Array> {
-  const tooLarge = (): TroupeError => new TroupeError('TOO_LARGE', `the body must have at most ${limit} bytes`)
-  if (Number(incoming.headers['content-length'] ?? 0) > limit) throw tooLarge()
-  const chunks: Uint8Array[] = []
-  let length = 0
-  for await (const chunk of incoming as AsyncIterable<Uint8Array>) {
-    length += chunk.length
-    if (length > limit) throw tooLarge()
-    chunks.push(chunk)
-  }
-  return unpack(Buffer.concat(chunks), incoming.headers['content-encoding'], limit)
 }

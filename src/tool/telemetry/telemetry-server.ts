@@ -22,6 +22,7 @@ import type { HttpAnswer, HttpRequest } from '../server/http/exchange.ts'
 import type { HealthAnswer } from '../server/schema/answer/cluster.ts'
 import { type ApiPorts, answerRequest } from '../server/server.ts'
 import { openServices, type ServerPorts, type Services } from '../server/service/services.ts'
+import { bodyBudget } from './bodies.ts'
 import { type Client, connectThrough, connectTo, useDrivers } from './client.ts'
 import { LAST_EXPORT_MS, post } from './collector.ts'
 import { ConsoleFiles } from './console-files.ts'
@@ -204,10 +205,11 @@ export class TelemetryServer implements ApiPorts {
   }
 
   async #listen(): Promise<HttpServer | undefined> {
-    const { http } = this.#data
+    const { http, bodyBytes, memory } = this.#data
     if (http === undefined) return undefined
     try {
-      return await HttpServer.open(formatAddress(http), (request) => answerRequest(this, request))
+      const budget = bodyBudget(bodyBytes, memory)
+      return await HttpServer.open(formatAddress(http), (request) => answerRequest(this, request), budget)
     } catch (error) {
       if (!isTroupeError(error)) throw error
       this.#warnOf('http')(`there is no console and no HTTP API: ${error.message}`, error.code)

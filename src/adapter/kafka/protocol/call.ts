@@ -14,6 +14,7 @@ import {
 } from '@platformatic/kafka'
 import { malformed } from '../../../base/binary/bytes.ts'
 import type { Millis } from '../../../base/time.ts'
+import { ForwardReader } from './forward-reader.ts'
 import { KafkaRefusal } from './refusal.ts'
 
 /** The number of a request, and the version of its format. */
@@ -53,22 +54,30 @@ export function callOf<Given extends unknown[], Response extends object, Answer>
 ): Call<Answer> {
   const { key, version } = request
   const send = (connection: Connection, reply: Reply<Answer>): void =>
-    request(connection, ...given, (error, result) => {
+    request(readingForward(connection), ...given, (error, result) => {
       try {
         const response = (error ? responseIn(error) : result) as Response & { readonly throttleTimeMs?: Millis }
         reply.answer(read(response), response.throttleTimeMs ?? 0)
       } catch (failure) {
-        reply.fail(failure)
+        reply.fail(Object(failure).code === 'OUT_OF_BOUNDS' ? malformed('a message of Kafka ends too early') : failure)
       }
     })
   return { name: protocolAPIsById[key] ?? `${key}`, key, version, waitMs, send }
+}
+
+/** The requests of the client use only this method of a connection. */
+function readingForward(connection: Connection): Connection {
+  const send: Connection['send'] = (key, version, write, parse, ...rest) => {
+    const forward: typeof parse = (id, _key, _version, from) => parse(id, key, version, new ForwardReader(from.buffer))
+    connection.send(key, version, write, forward, ...rest)
+  }
+  return { send } as Connection
 }
 
 function responseIn(error: Error): unknown {
   if (error instanceof ResponseError) return error.response
   // The client fails in this way on an error code that is newer than itself.
   if (error instanceof TypeError) throw new KafkaRefusal(-1, 'the answer has an unknown error code')
-  if ('code' in error && error.code === 'OUT_OF_BOUNDS') throw malformed('a message of Kafka ends too early')
   throw error
 }
 

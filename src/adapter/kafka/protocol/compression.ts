@@ -16,6 +16,8 @@ const BATCH_LIMIT_BYTES: number = 256 * 1024 * 1024
 /** The beginning of the frame of `snappy-java`: `\x82SNAPPY\0`. Two versions follow, then blocks with their length. */
 const JAVA_FRAME: Buffer = Buffer.from('82534e4150505900', 'hex')
 const JAVA_FRAME_BYTES = 16
+/** Snappy takes three bytes to repeat at most 64. */
+const SNAPPY_RATIO = 22
 
 /**
  * Decompresses the records of a batch. Throws errors of any kind if they are damaged.
@@ -44,7 +46,9 @@ function decompressSnappy(bytes: Buffer): Buffer {
   for (let at = JAVA_FRAME_BYTES; isFramed && at < bytes.length; at += 4 + bytes.readUInt32BE(at))
     blocks.push(bytes.subarray(at + 4, at + 4 + bytes.readUInt32BE(at)))
   // Each block begins with its size after decompression.
-  checkSize(blocks.reduce((sum, block) => sum + (Reader.from(block).readUnsignedVarInt() >>> 0), 0))
+  const size = blocks.reduce((sum, block) => sum + (Reader.from(block).readUnsignedVarInt() >>> 0), 0)
+  checkSize(size)
+  if (size > SNAPPY_RATIO * bytes.length) throw malformed(`${bytes.length} bytes of Snappy cannot hold ${size}`)
   return Buffer.concat(blocks.map((block) => compressionsAlgorithms.snappy.decompressSync(block)))
 }
 

@@ -8,7 +8,6 @@ import {
   leaveGroupV4,
   listGroupsV4,
   offsetCommitV8,
-  Reader,
   syncGroupV4,
   Writer,
 } from '@platformatic/kafka'
@@ -25,6 +24,7 @@ import {
   writePlaces,
 } from './call.ts'
 import type { Address } from './connection.ts'
+import { ForwardReader } from './forward-reader.ts'
 import type { ReadPlace } from './record-calls.ts'
 import { accept } from './refusal.ts'
 
@@ -113,7 +113,7 @@ export function joinGroup(options: JoinOptions): Call<Joined | MemberIdNeeded> {
 /** Reads the subscription of a member. */
 function topicsOf(bytes: Buffer | null): readonly string[] {
   if (bytes === null) return []
-  const from = Reader.from(bytes).skip(2)
+  const from = ForwardReader.from(bytes).skip(2)
   return readList(from, () => from.readString(false))
 }
 
@@ -143,7 +143,7 @@ export function syncGroup(
 
 /** Reads an assignment. It is empty while the group changes. */
 function placesOf(bytes: Buffer): readonly Place[] {
-  return bytes.length === 0 ? [] : readPlaces(Reader.from(bytes).skip(2), (place) => place)
+  return bytes.length === 0 ? [] : readPlaces(ForwardReader.from(bytes).skip(2), (place) => place)
 }
 
 export function heartbeat({ group, member, generation }: Membership): Call<void> {

@@ -1,6 +1,6 @@
 /** Writes and reads record batches: the format, version 2, in which Kafka sends and stores records. */
 
-import { Reader, readRecord } from '@platformatic/kafka'
+import { readRecord } from '@platformatic/kafka'
 import { required } from '../../../base/assert.ts'
 import { malformed } from '../../../base/binary/bytes.ts'
 import { crc32c } from '../../../base/binary/crc.ts'
@@ -8,6 +8,7 @@ import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { textOfBytes } from '../../shared/value/binary-text.ts'
 import { type Decompressors, decompress } from './compression.ts'
+import { ForwardReader } from './forward-reader.ts'
 
 export interface KafkaRecord {
   /** Undefined for `null`. */
@@ -258,18 +259,8 @@ function readRecords(batch: BatchHead, decompressors: Decompressors): readonly F
   }
 }
 
-/** Refuses negative lengths, with which the client would read the same bytes again and again. */
-class RecordReader extends Reader {
-  override readVarIntBytes(): Buffer | null {
-    const at = this.position
-    const bytes = super.readVarIntBytes()
-    if (this.position <= at) throw malformed('a record has a part with a negative length')
-    return bytes
-  }
-}
-
 function recordsIn(batch: BatchHead, content: Buffer): readonly FetchedRecord[] {
-  const reader = new RecordReader(Reader.from(content).buffer)
+  const reader = ForwardReader.from(content)
   const records: FetchedRecord[] = []
   for (let left = batch.count; left > 0; left--) {
     const start = reader.position

@@ -5,9 +5,11 @@
 
 import { badArgument, checkIterable } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
-import { MANY_KEYS_LIMIT, MANY_LIMIT_BYTES } from '../../../base/limit.ts'
+import { MANY_KEYS_LIMIT } from '../../../base/limit.ts'
+import { checkTotal } from '../../../base/value/value-size.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import { checkKeyOf } from '../key.ts'
+import { bytesOf } from '../schema.ts'
 
 /** An encoded value; a promise while an asynchronous schema checks it. */
 export type Encoded = Uint8Array | Promise<Uint8Array>
@@ -29,12 +31,16 @@ export function setMany<Input, Result>(
 ): Promise<Result[]> {
   const pairs = listOf('entries', entries).map(pairOf)
   for (const [key] of pairs) checkKeyOf(map, key)
-  const encoded = pairs.map(([key, value]) => ({ key, value: encode(key, value) }))
+  let bytes = 0
+  const encoded = pairs.map(([key, given]) => {
+    const value = encode(key, given)
+    bytes = checkTotal('map.setMany', bytes + bytesOf(value, given))
+    return { key, value }
+  })
   const values = encoded.map(({ value }) => value)
   // With an asynchronous schema, each key takes its place in line now, and waits until all values have passed.
   const isLate = values.some((value) => value instanceof Promise)
-  const passed = isLate ? Promise.all(values.map((value) => Promise.resolve(value))).then(checkTotal) : undefined
-  if (!isLate) checkTotal(values as Uint8Array[])
+  const passed = isLate ? Promise.all(values.map((value) => Promise.resolve(value))).then(checkLate) : undefined
   return inSteps((step) =>
     allEnded(encoded.map(({ key, value }) => step(write(key, passed?.then(() => value) ?? value)))),
   )
@@ -76,9 +82,6 @@ function pairOf<Pair>(pair: Pair): Pair {
   throw badArgument('each of the entries', 'a pair of key and value', pair, { remedy: 'see `Object.entries`' })
 }
 
-function checkTotal(values: readonly Uint8Array[]): void {
-  const total = values.reduce((sum, { length }) => sum + length, 0)
-  if (total <= MANY_LIMIT_BYTES) return
-  const message = `the values of map.setMany may have at most ${MANY_LIMIT_BYTES} bytes together, got ${total}: make several calls`
-  throw new TroupeError('TOO_LARGE', message)
+function checkLate(values: readonly Uint8Array[]): void {
+  values.reduce((sum, { length }) => checkTotal('map.setMany', sum + length), 0)
 }

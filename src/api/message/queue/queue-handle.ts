@@ -378,6 +378,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   async #idOf(name: MessageName, options: CallOptions): Promise<string | undefined> {
     checkMessageName(name)
     if (typeof name === 'string') return name
+    checkBound('deduplicate', name.deduplicate)
     const { messages } = this.#parts.driver
     if (messages.find !== undefined) return messages.find(this.name, name.deduplicate, options)
     throw cannotFind(this.#parts.driver.name)

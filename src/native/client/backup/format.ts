@@ -156,9 +156,9 @@ export class BackupDecoder {
 
   #decode(kind: number, content: Uint8Array): BackupBlock {
     const isFirst = this.#last === undefined
-    if (kind === KIND.header) return { type: 'header', ...headerOf(content) }
+    if (kind === KIND.header) return { ...headerOf(content, this.#at), type: 'header' }
     if (isFirst || this.#last === 'ending') throw damaged(`its block at byte ${this.#at} is out of place`, this.#at)
-    if (kind === KIND.ending) return { type: 'ending', ...(readJson(content) as BackupEnding) }
+    if (kind === KIND.ending) return { ...factsOf(content, this.#at, isEnding), type: 'ending' }
     const reader = new ByteReader(content)
     if (kind === KIND.entries) return { type: 'entries', part: reader.u32(), entries: reader.raw(reader.remaining) }
     return { type: 'part', shard: reader.u32(), part: reader.u32(), frames: reader.raw(reader.remaining) }
@@ -196,8 +196,8 @@ function checksumOf(kind: number, content: Uint8Array, previous: number): number
   return crc32(content, crc32(Uint8Array.of(kind), kind === KIND.header ? 0 : previous))
 }
 
-function headerOf(content: Uint8Array): BackupHeader {
-  const header = readJson(content) as BackupHeader
+function headerOf(content: Uint8Array, at: number): BackupHeader {
+  const header = factsOf(content, at, isHeader)
   if (header.format <= FORMAT) return header
   throw new TroupeError(
     'VERSION_SKEW',
@@ -207,8 +207,29 @@ function headerOf(content: Uint8Array): BackupHeader {
   )
 }
 
-function readJson(content: Uint8Array): unknown {
-  return JSON.parse(new TextDecoder().decode(content))
+/** A later format may have other members. */
+function isHeader({ format, backup, shards, level, cluster, savedAt, ranges = [], marks = [] }: BackupHeader): boolean {
+  if (isCount(format) && format > FORMAT) return true
+  const numbers = [format, backup, shards, level, ...ranges.map(({ shard }) => shard), ...marks.map(([, m]) => m.step)]
+  const texts = [cluster, savedAt, ...marks.map(([map]) => map)]
+  return numbers.every(isCount) && texts.every(isText) && ranges.every(({ owned }) => Array.isArray(owned))
+}
+
+function isEnding({ parts, without = [], lost = [] }: BackupEnding): boolean {
+  return parts.every(isCount) && without.every(isText) && lost.every(isText)
+}
+
+const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
+const isText = (value: string): boolean => typeof value === 'string'
+
+function factsOf<Facts>(content: Uint8Array, at: number, isWhole: (facts: Facts) => boolean): Facts {
+  try {
+    const facts: Facts = JSON.parse(new TextDecoder().decode(content))
+    if (isWhole(facts)) return facts
+  } catch {
+    // The block is no JSON, or has something else in the place of a list.
+  }
+  throw damaged(`its block at byte ${at} lacks the facts of a backup`, at)
 }
 
 function noBackup(): TroupeError {

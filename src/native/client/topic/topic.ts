@@ -368,7 +368,7 @@ export class NativeTopics implements Topics, TopicAdmin {
     await readPages(this.#router, { encode, first: prefix }, options, (answer) => {
       const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
       const hasMore = reader.u8() === 1
-      const keys = Array.from({ length: reader.u32() }, () => read(reader))
+      const keys = reader.list(reader.u32(), () => read(reader))
       return hasMore && keys.every((key) => key.startsWith(prefix)) ? keys.at(-1) : undefined
     })
   }

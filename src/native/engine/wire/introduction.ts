@@ -117,15 +117,9 @@ export function readIntroduction(reader: ByteReader): Introduction {
   const levels = reader.remaining === 0 ? FIRST_LEVELS : { own: reader.u8(), agreed: reader.u8() }
   const past = reader.remaining === 0 ? { past: NO_PAST } : readPast(reader)
   const members = reader.remaining === 0 ? undefined : readMemberList(reader)
-  const damaged = reader.remaining === 0 ? undefined : readGroups(reader)
+  const damaged = reader.remaining === 0 ? undefined : reader.list(reader.u32(), () => reader.u32() as GroupId)
   const zone = reader.remaining === 0 ? undefined : readZone(reader)
   return { self, founders, ...rest, levels, ...past, members: members && readDetails(reader, members), damaged, zone }
-}
-
-function readGroups(reader: ByteReader): readonly GroupId[] {
-  const count = reader.u32()
-  if (count * 4 > reader.remaining) throw malformed(`an introduction is too short for ${count} damaged groups`)
-  return Array.from({ length: count }, () => reader.u32() as GroupId)
 }
 
 function writePast(writer: ByteWriter, { past, hasMetCluster, isStalled, isStray }: Introduction): void {

@@ -97,7 +97,7 @@ function readAnswer(reader: ByteReader, type: number): PaxosMessage {
     case MESSAGE.promise:
       return { type: 'promise', ...answered, ...readState(reader), floor: reader.u53() }
     case MESSAGE.listed:
-      return { type: 'listed', ...answered, keys: Array.from({ length: reader.u32() }, () => reader.text()) }
+      return { type: 'listed', ...answered, keys: reader.list(reader.u32(), () => reader.text()) }
     case MESSAGE.found:
       return { type: 'found', ...answered, ...readState(reader) }
     default:

@@ -369,7 +369,7 @@ export function decodePage(reply: Uint8Array): Page {
 /** The reply to `maps`: `[status u8, revision u53, count u32]`, then `[name text, keys u53]`. */
 export function decodeMaps(reply: Uint8Array): readonly MapSize[] {
   const reader = new ByteReader(reply, ANSWER_HEAD_BYTES)
-  return Array.from({ length: reader.u32() }, () => ({ name: reader.text(), keys: reader.u53() }))
+  return reader.list(reader.u32(), () => ({ name: reader.text(), keys: reader.u53() }))
 }
 
 function decodeStatus(reader: ByteReader): Status {

@@ -189,7 +189,7 @@ export function writeShardChanges(writer: ByteWriter, { through, isComplete, map
 export function decodeShardChanges(answer: Uint8Array): ShardChanges {
   const reader = new ByteReader(answer, 1)
   const [through, isComplete, count] = [reader.u53(), reader.u8() === 1, reader.u32()]
-  const maps = count === ALL_MAPS ? 'all' : Array.from({ length: count }, () => reader.text())
+  const maps = count === ALL_MAPS ? 'all' : reader.list(count, () => reader.text())
   const keys = []
   while (reader.remaining > 0) keys.push({ map: reader.text(), key: reader.text() })
   return { through, isComplete, maps, keys }

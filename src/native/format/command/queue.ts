@@ -612,7 +612,7 @@ export interface OverviewAnswer extends StatsAnswer {
 /** Decodes the answer to `overview`: `[count u32]`, then `[queue text, full u8, stats]`. */
 export function decodeOverview(answer: Uint8Array): readonly OverviewAnswer[] {
   const reader = answerReader(answer)
-  return Array.from({ length: reader.u32() }, () => {
+  return reader.list(reader.u32(), () => {
     const name = reader.text(KEY_LIMIT_BYTES)
     const isFull = reader.u8() === 1
     return { name, isFull, ...readStats(reader) }

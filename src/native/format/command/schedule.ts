@@ -212,7 +212,7 @@ export function encodeScheduleStatuses(writer: ByteWriter, statuses: readonly Sc
 }
 
 export function decodeScheduleStatuses(reader: ByteReader, count: number): readonly ScheduleStatus[] {
-  const statuses = Array.from({ length: count }, () => decodeStatus(reader))
+  const statuses = reader.list(count, () => decodeStatus(reader))
   // An answer from a node of version 0.1.0 ends here.
   if (reader.remaining === 0) return statuses
   return statuses.map((status) => {

@@ -44,7 +44,6 @@ export interface Claim {
   readonly begunMs?: number
 }
 
-const CLAIM_BYTES = 28
 /** Stands in the place of the number of claims when `claims` is undefined. */
 const NO_CLAIMS = 2 ** 32 - 1
 const ISOLATES = 2
@@ -82,9 +81,7 @@ export function readConsumeRequest(reader: ByteReader): ConsumeRequest {
 function readClaims(reader: ByteReader): readonly Claim[] | undefined {
   const count = reader.u32()
   if (count === NO_CLAIMS) return undefined
-  if (count * CLAIM_BYTES > reader.remaining)
-    throw malformed(`a list of ${count} deliveries does not fit into the ${reader.remaining} bytes left`)
-  return Array.from({ length: count }, () => ({
+  return reader.list(count, () => ({
     token: reader.u53(),
     id: reader.u53(),
     attempt: reader.u32(),

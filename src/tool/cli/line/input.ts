@@ -15,7 +15,7 @@ export const ENCODING_FLAG: Flags = {
 }
 
 const REMEDY = 'convert it to UTF-8, or name its encoding with --encoding, such as windows-1252 or utf-16le'
-const LINE_FEED = 10
+const [LINE_FEED, RETURN] = [10, 13]
 
 export async function readInput(line: CommandLine, terminal: Terminal): Promise<string> {
   const chunks: Uint8Array[] = []
@@ -55,7 +55,7 @@ export function isFilled({ text }: Pick<InputLine, 'text'>): boolean {
 export async function* readLines(line: CommandLine, input: Input): AsyncGenerator<readonly InputLine[]> {
   const splitter = new LineSplitter(input.name, line.has('encoding') ? 'utf-8' : undefined)
   for await (const chunk of utf8Of(input, line.text('encoding'))) yield splitter.push(chunk)
-  yield splitter.end()
+  yield [splitter.end()]
 }
 
 /** Reads batches until their items are enough. Returns these items, and all batches from the first one on. */
@@ -100,6 +100,7 @@ class LineSplitter {
   #parts: Uint8Array[] = []
   #bytes = 0
   #number = 1
+  #lastByte: number | undefined
 
   /**
    * Reads lines in a given encoding.
@@ -111,28 +112,30 @@ class LineSplitter {
     this.#encoding = encoding
   }
 
+  /** A line ends with a line feed, with a carriage return as on old Macs, or with both. */
   push(chunk: Uint8Array): readonly InputLine[] {
     const lines: InputLine[] = []
     let from = 0
-    for (let end = chunk.indexOf(LINE_FEED); end >= 0; end = chunk.indexOf(LINE_FEED, from)) {
-      this.#add(chunk.subarray(from, end))
-      for (const each of this.end()) lines.push(each)
-      from = end + 1
+    for (let at = 0; at < chunk.length; at++) {
+      if (chunk[at] !== LINE_FEED && chunk[at] !== RETURN) continue
+      if (chunk[at] === RETURN || (chunk[at - 1] ?? this.#lastByte) !== RETURN) {
+        this.#add(chunk.subarray(from, at))
+        lines.push(this.end())
+      }
+      from = at + 1
     }
     this.#add(chunk.subarray(from))
+    this.#lastByte = chunk.at(-1) ?? this.#lastByte
     return lines
   }
 
-  /** Ends the present line. If the line has carriage returns, as texts of old Macs do, it is several lines. */
-  end(): readonly InputLine[] {
+  /** Ends the present line. */
+  end(): InputLine {
     const what = `line ${this.#number} of ${this.#name}`
-    const text = decoded(() => decodeText(Buffer.concat(this.#parts), what, this.#encoding))
+    const text = this.#bytes === 0 ? '' : decoded(() => decodeText(Buffer.concat(this.#parts), what, this.#encoding))
     this.#parts = []
     this.#bytes = 0
-    const lines = text.replace(/\r$/, '').split('\r')
-    const first = this.#number
-    this.#number += lines.length
-    return lines.map((each, at) => ({ number: first + at, text: each }))
+    return { number: this.#number++, text }
   }
 
   #add(part: Uint8Array): void {

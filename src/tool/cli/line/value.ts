@@ -1,8 +1,10 @@
 /** Reads values and headers from the command line. */
 
+import { getHeapStatistics } from 'node:v8'
 import { defined } from '../../../base/argument.ts'
 import { messageOf } from '../../../base/error.ts'
-import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
+import { JSON_ITEMS_LIMIT } from '../../../base/limit.ts'
+import { checkNesting, type JsonLimits, roundedNumber } from '../../../base/value/json.ts'
 import { HEADERS } from '../../operation/dataset.ts'
 import type { Terminal } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
@@ -11,6 +13,15 @@ import { ENCODING_FLAG, isFilled, readInput, readLines, standardInput } from './
 export const JSON_VALUE_FLAG: Flags = { 'json-value': { help: 'parse VALUE as JSON' } }
 /** The options of commands that can read a value from standard input. */
 export const VALUE_FLAGS: Flags = { ...JSON_VALUE_FLAG, ...ENCODING_FLAG }
+
+/** A record can have two values of the full size, if they are in conflict. */
+const OF_VALUE: JsonLimits = { parts: JSON_ITEMS_LIMIT, items: 2 * JSON_ITEMS_LIMIT, remedy: 'divide it' }
+/** A message or a transaction can have more. Reading takes up to 400 bytes for an object, and 100 for an item. */
+const OF_MESSAGE: JsonLimits = {
+  parts: Math.floor(getHeapStatistics().heap_size_limit / 800),
+  items: Math.floor(getHeapStatistics().heap_size_limit / 200),
+  remedy: 'divide it, or give this command more memory with NODE_OPTIONS=--max-old-space-size=MEGABYTES',
+}
 
 /** Reads the parameter at this place as a value. For the parameter `-` it reads standard input. */
 export async function givenValue(line: CommandLine, at: number, terminal: Terminal): Promise<unknown> {
@@ -49,7 +60,7 @@ export function parseJson(
   text: string,
   { what, where = '' }: { readonly what: string; readonly where?: string },
 ): unknown {
-  checkNesting(text, what)
+  checkNesting(text, what, ['queue send', 'import queue', 'transaction'].includes(line.name) ? OF_MESSAGE : OF_VALUE)
   let value: unknown
   try {
     value = JSON.parse(text)

@@ -13,7 +13,7 @@ export interface HttpRequest {
   readonly signal: AbortSignal
   /** A signal for answers that may take long: it also aborts when the server is about to close. */
   readonly lasting: AbortSignal
-  /** Reads the body of the request. Rejects with `TOO_LARGE` before it has read more than `limit` bytes. */
+  /** Reads the body of the request. Rejects with `TOO_LARGE` beyond `limit` bytes, and with `OVERLOADED` without room. */
   readonly body: (limit: number) => Promise<Uint8Array>
 }
 

@@ -145,7 +145,7 @@ export function members<Place extends keyof Bodies>(
 
 /** A selection in the body would be ignored, so the action would change everything. */
 async function refuseBody(request: Asked['request']): Promise<void> {
-  if (/^\s*({\s*})?\s*$/.test(decodeText(await request.body(BODY_LIMIT_BYTES), 'the body'))) return
+  if (/^({\s*})?$/.test(decodeText(await request.body(BODY_LIMIT_BYTES), 'the body').trim())) return
   throw invalidArgument('this route takes no body: put its parameters into the query')
 }
 

@@ -4,7 +4,7 @@ import { badArgument, invalidArgument } from '../../../base/argument.ts'
 import { fromBase64, toBase64 } from '../../../base/binary/base64.ts'
 import { type DateValue, dateAt, parseTime } from '../../../base/calendar/date.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
-import { BODY_PARTS_LIMIT, PATTERNS_LIMIT, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
+import { BODY_PARTS_LIMIT, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
 import { bigintText, readBigint } from '../../../base/value/bigint-text.ts'
 import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
 import type { JsonValue } from './answer/basic.ts'
@@ -39,32 +39,25 @@ const PART_CHARACTERS = 10
 /** The objects that contain a value, innermost last. */
 type Above = readonly object[]
 
+/** The place of a value in the JSON that is being read. */
+interface Place {
+  readonly above: Above
+  /** Only the file of an export may have patterns. Compiling one of 11 kB can take 14 s and 700 MB. */
+  readonly isExport?: true
+}
+
 /** Reads a text as JSON. Refuses numbers that would change silently, because JavaScript would round them. */
 export function parseJson(text: string): JsonValue {
   const json = parseAnyJson(text)
-  const patterns = patternLength(json)
-  if (patterns > PATTERNS_LIMIT) {
-    const rule = `the patterns with the flag u or v in a body must have at most ${PATTERNS_LIMIT} characters together`
-    throw new TroupeError('TOO_LARGE', `${rule}, got ${patterns}: send them as strings`)
-  }
   const rounded = roundedNumber(text)
   if (rounded === undefined) return json
   const form = /^-?\d+$/.test(rounded) ? `{"$bigint":"${rounded}"} or a string` : 'a string'
   throw invalidArgument(`a JSON number cannot hold ${rounded} exactly: send ${form}`)
 }
 
-/** Adds up the patterns that take long to compile, because they may name classes of Unicode. */
-function patternLength(json: JsonValue): number {
-  if (typeof json !== 'object' || json === null) return 0
-  const [source, flags] = '$regexp' in json && Array.isArray(json.$regexp) ? json.$regexp : []
-  let length = typeof source === 'string' && typeof flags === 'string' && /[uv]/.test(flags) ? source.length : 0
-  for (const part of Array.isArray(json) ? json : Object.values(json)) length += patternLength(part)
-  return length
-}
-
 /** Rounds large numbers. */
 export function parseAnyJson(text: string): JsonValue {
-  checkNesting(text, 'the body', BODY_PARTS_LIMIT)
+  checkNesting(text, 'the body', { parts: BODY_PARTS_LIMIT, items: Number.POSITIVE_INFINITY, remedy: 'divide it' })
   try {
     return JSON.parse(text)
   } catch (cause) {
@@ -100,13 +93,13 @@ interface Repeats {
   left: number
 }
 
-/** Counts an object that the JSON has already, without the objects within it, which count for themselves. */
-function countRepeat(value: object, repeats: Repeats): void {
-  repeats.left -= PART_CHARACTERS + ownCharacters(value)
+/** Counts what the JSON has, but the encoded value has not: a hole, or a repeated object without those within it. */
+function countRepeat(characters: number, repeats: Repeats): void {
+  repeats.left -= PART_CHARACTERS + characters
   if (repeats.left >= 0) return
   throw new TroupeError(
     'TOO_LARGE',
-    'this value refers to the same objects too often to be written as JSON: read it in a program that uses Troupe',
+    'this value has too many holes or repeated objects to be written as JSON: read it in a program that uses Troupe',
   )
 }
 
@@ -129,10 +122,12 @@ function jsonOf(value: unknown, above: Above, repeats: Repeats): JsonValue {
   if (typeof value !== 'object') return { $undefined: true }
   const at = above.lastIndexOf(value)
   if (at >= 0) return { $circular: above.length - at }
-  if (repeats.seen.has(value)) countRepeat(value, repeats)
+  if (repeats.seen.has(value)) countRepeat(ownCharacters(value), repeats)
   repeats.seen.add(value)
   const within = [...above, value]
   const inner = (part: unknown): JsonValue => jsonOf(part, within, repeats)
+  const holes = Array.isArray(value) ? value.reduce((left) => left - 1, value.length) : 0
+  if (holes > 0) countRepeat(PART_CHARACTERS * holes, repeats)
   if (Array.isArray(value)) return Array.from(value, inner)
   return formOf(value, inner) ?? objectForm(value, inner)
 }
@@ -141,14 +136,14 @@ function jsonOf(value: unknown, above: Above, repeats: Repeats): JsonValue {
  * Turns JSON into the value that it stands for. Throws `INVALID_ARGUMENT` for an object with a single member whose name
  * begins with `$`, if that is no known form.
  */
-export function fromJson(json: JsonValue, above: Above = []): unknown {
+export function fromJson(json: JsonValue, place: Place = { above: [] }): unknown {
   if (typeof json !== 'object' || json === null) return json
-  if (above.length > VALUE_LIMIT_DEPTH)
+  if (place.above.length > VALUE_LIMIT_DEPTH)
     throw invalidArgument(`a value is nested more than ${VALUE_LIMIT_DEPTH} levels deep`)
-  if (Array.isArray(json)) return filled([] as unknown[], above, json, (array, part) => array.push(part))
+  if (Array.isArray(json)) return filled([] as unknown[], place, json, (array, part) => array.push(part))
   const [name = '', ...others] = Object.keys(json)
   const object = json as Readonly<Record<string, JsonValue>>
-  if (others.length > 0 || !name.startsWith('$')) return readObject(object, above)
+  if (others.length > 0 || !name.startsWith('$')) return readObject(object, place)
   const read = FORMS[name]
   if (read === undefined) {
     const remedy = `write {"$object":{"${name}":…}} for an object with this member`
@@ -156,7 +151,16 @@ export function fromJson(json: JsonValue, above: Above = []): unknown {
       remedy,
     })
   }
-  return read(object[name] ?? null, above)
+  return read(object[name] ?? null, place)
+}
+
+/** Like `fromJson`, for a file that a user imports. */
+export function fromExport(json: JsonValue): unknown {
+  return fromJson(json, { above: [], isExport: true })
+}
+
+function inside(place: Place, container: object): Place {
+  return { ...place, above: [...place.above, container] }
 }
 
 /** Writes an object that is neither an array nor plain in its form with `$`; returns undefined for a plain one. */
@@ -185,7 +189,7 @@ function objectForm(value: object, inner: (part: unknown) => JsonValue): JsonVal
   return entries.length === 1 && entries[0]?.[0].startsWith('$') === true ? { $object: json } : json
 }
 
-type Reader = (json: JsonValue, above: Above) => unknown
+type Reader = (json: JsonValue, place: Place) => unknown
 
 const FORMS: Readonly<Record<string, Reader>> = {
   $bigint: (json) => {
@@ -217,9 +221,9 @@ const FORMS: Readonly<Record<string, Reader>> = {
     }
     throw badForm('$buffer', 'a type and bytes in base64', json)
   },
-  $map: (json, above) => {
+  $map: (json, place) => {
     const map = new Map<unknown, unknown>()
-    const within = [...above, map]
+    const within = inside(place, map)
     for (const pair of listOf('$map', json)) {
       if (!Array.isArray(pair)) throw badForm('$map', 'a list of pairs', json)
       const [key, part] = pair
@@ -227,8 +231,9 @@ const FORMS: Readonly<Record<string, Reader>> = {
     }
     return map
   },
-  $set: (json, above) => filled(new Set<unknown>(), above, listOf('$set', json), (set, part) => set.add(part)),
-  $regexp: (json) => {
+  $set: (json, place) => filled(new Set<unknown>(), place, listOf('$set', json), (set, part) => set.add(part)),
+  $regexp: (json, { isExport }) => {
+    if (!isExport) throw invalidArgument('a request cannot have a $regexp: send its pattern and its flags as strings')
     const [source, flags] = listOf('$regexp', json)
     try {
       if (typeof source === 'string' && typeof flags === 'string') return new RegExp(source, flags)
@@ -237,7 +242,7 @@ const FORMS: Readonly<Record<string, Reader>> = {
     }
     throw badForm('$regexp', 'a pattern and its flags', json)
   },
-  $error: (json, above) => {
+  $error: (json, place) => {
     if (typeof json !== 'object' || json === null) throw badForm('$error', 'an object with name and message', json)
     const { name, message, cause } = json as Readonly<Record<string, JsonValue>>
     if (typeof name !== 'string' || typeof message !== 'string') throw badForm('$error', 'a name and a message', json)
@@ -245,17 +250,17 @@ const FORMS: Readonly<Record<string, Reader>> = {
     error.name = name
     if (cause === undefined) return error
     // Make the error's cause not enumerable, as if the constructor had set it.
-    const property = { value: fromJson(cause, [...above, error]), writable: true, configurable: true }
+    const property = { value: fromJson(cause, inside(place, error)), writable: true, configurable: true }
     return Object.defineProperty(error, 'cause', property)
   },
-  $circular: (json, above) => {
+  $circular: (json, { above }) => {
     const found = typeof json === 'number' ? above[above.length - json] : undefined
     if (found !== undefined) return found
     throw badForm('$circular', 'how many levels above the object is', json)
   },
-  $object: (json, above) => {
+  $object: (json, place) => {
     if (typeof json === 'object' && json !== null && !Array.isArray(json)) {
-      return readObject(json as Readonly<Record<string, JsonValue>>, above)
+      return readObject(json as Readonly<Record<string, JsonValue>>, place)
     }
     throw badForm('$object', 'an object', json)
   },
@@ -270,9 +275,9 @@ function stacklessError(message: string): Error {
   return error
 }
 
-function readObject(json: Readonly<Record<string, JsonValue>>, above: Above): object {
+function readObject(json: Readonly<Record<string, JsonValue>>, place: Place): object {
   const object = {}
-  const within = [...above, object]
+  const within = inside(place, object)
   for (const [name, part] of Object.entries(json)) {
     // Define the member instead of assigning it: an assignment to `__proto__` would set the prototype.
     const property = { value: fromJson(part, within), enumerable: true, writable: true, configurable: true }
@@ -283,11 +288,11 @@ function readObject(json: Readonly<Record<string, JsonValue>>, above: Above): ob
 
 function filled<Container extends object>(
   container: Container,
-  above: Above,
+  place: Place,
   parts: readonly JsonValue[],
   add: (container: Container, part: unknown) => unknown,
 ): Container {
-  const within = [...above, container]
+  const within = inside(place, container)
   for (const part of parts) add(container, fromJson(part, within))
   return container
 }

@@ -180,3 +180,11 @@ test('a Snappy block that claims more than 256 MiB is refused before it is decom
     expect.objectContaining({ message }),
   )
 })
+
+test('a Snappy block that claims more than its bytes can hold is refused before it is decompressed', () => {
+  expect(() => read(batchOf(Buffer.from([0x80, 0x80, 0x80, 0x40]), { codec: 2 }))).toThrow('cannot hold 134217728')
+})
+
+test('a number of Kafka with more than ten bytes is refused before it is computed', () => {
+  expect(() => read(batchOf(Buffer.alloc(400, 0x80).fill(0, 0, 2)))).toThrow('at most 10 bytes')
+})

@@ -75,3 +75,12 @@ describe('FrameReader', () => {
     expect(reader.isMidFrame).toBe(true)
   })
 })
+
+test.each([false, true])('a frame of 17 MiB arrives whole while its buffer grows (lending: %s)', (isLending) => {
+  const body = Buffer.alloc(17 * 2 ** 20, 'seven b')
+  const [stream, reader] = [encodeFrame(body), new FrameReader(body.length, false, isLending)]
+  const areWhole: boolean[] = []
+  for (let at = 0; at < stream.length; at += 1_000_000)
+    reader.push(stream.subarray(at, at + 1_000_000), (frame) => areWhole.push(body.equals(frame)))
+  expect(areWhole).toEqual([true])
+})

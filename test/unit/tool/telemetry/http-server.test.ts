@@ -1,15 +1,18 @@
+import { once } from 'node:events'
 import { request as send } from 'node:http'
 import { gzipSync } from 'node:zlib'
 import { afterEach, expect, test } from 'vitest'
 import type { HttpAnswer, HttpRequest } from '../../../../src/tool/server/http/exchange.ts'
 import { failureAnswer } from '../../../../src/tool/server/http/failure.ts'
+import { bodyBudget } from '../../../../src/tool/telemetry/bodies.ts'
 import { HttpServer } from '../../../../src/tool/telemetry/http-server.ts'
 
+const budget = bodyBudget(new Int32Array(1), 256)
 let server: HttpServer
 afterEach(() => server.close())
 
 async function open(answer: (request: HttpRequest) => Promise<HttpAnswer>): Promise<string> {
-  server = await HttpServer.open('127.0.0.1:0', (request) => answer(request).catch(failureAnswer))
+  server = await HttpServer.open('127.0.0.1:0', (request) => answer(request).catch(failureAnswer), budget)
   return `http://127.0.0.1:${server.port}`
 }
 
@@ -33,6 +36,27 @@ test('the HTTP server unpacks a body that is compressed with gzip', async () => 
   const url = await open(async ({ body }) => found(await body(100)))
   const answer = await fetch(url, { method: 'POST', body: gzipSync('spans'), headers: { 'content-encoding': 'gzip' } })
   expect(await answer.text()).toBe('spans')
+})
+
+test('a body holds its memory until its request has an answer, or its client hangs up', async () => {
+  const url = await open(async ({ body }) => found(`${(await body(100)).length} of ${budget.used[0]}`))
+  expect(await (await fetch(url, { method: 'POST', body: 'spans' })).text()).toBe('5 of 17')
+  const sent = send(url, { method: 'POST', headers: { 'content-length': 70 } }).on('error', () => {})
+  sent.write('a')
+  await expect.poll(() => budget.used[0]).toBe(70)
+  sent.destroy()
+  await expect.poll(() => budget.used[0]).toBe(0)
+})
+
+test('an upload without room gets 503 on a connection that stays open, so that its client can finish sending', async () => {
+  const url = await open(async ({ body }) => found(`${(await body(100)).length}`))
+  budget.used[0] = budget.bytes
+  const sent = send(url, { method: 'POST', headers: { 'content-length': 2 } })
+  sent.write('a')
+  const [answer] = await once(sent, 'response')
+  budget.used[0] = 0
+  sent.end('b')
+  expect(answer.resume()).toMatchObject({ statusCode: 503, headers: { connection: 'keep-alive', 'retry-after': '1' } })
 })
 
 test('the HTTP server refuses a malformed path', async () => {

@@ -1,15 +1,20 @@
 import { get } from 'node:http'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { bodyBudget } from '../../../../src/tool/telemetry/bodies.ts'
 import { HttpServer } from '../../../../src/tool/telemetry/http-server.ts'
 
 let server: HttpServer
 
 beforeAll(async () => {
-  server = await HttpServer.open('127.0.0.1:0', async ({ query, header }) => ({
-    status: 200,
-    headers: {},
-    body: `${query.get('key') ?? header('tracestate')}`,
-  }))
+  server = await HttpServer.open(
+    '127.0.0.1:0',
+    async ({ query, header }) => ({
+      status: 200,
+      headers: {},
+      body: `${query.get('key') ?? header('tracestate')}`,
+    }),
+    bodyBudget(new Int32Array(1), 256),
+  )
 })
 
 afterAll(() => server.close())

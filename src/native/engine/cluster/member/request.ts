@@ -81,7 +81,8 @@ export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): Membe
   if ((type === 'remove' || type === 'replace') && typeof node === 'string') {
     const leaving = { node, ...(typeof directory === 'string' ? { directory } : {}) }
     if (type === 'replace') return { type, ...leaving }
-    const together = Array.isArray(others) ? { others: others.slice(0, MEMBERS_LIMIT).map(String) } : {}
+    const areNames = Array.isArray(others) && others.every((other) => typeof other === 'string')
+    const together = areNames ? { others: others.slice(0, MEMBERS_LIMIT) } : {}
     return { type, ...leaving, ...together, fewerCopies: fewerCopies === true }
   }
   if (type === 'activate') return { type, ...(typeof without === 'string' ? { without } : {}) }

@@ -108,7 +108,7 @@ function decode(content: Uint8Array): Identity {
   const generation = reader.u53()
   // Version 0.1.0 stored only the number of starts.
   const count = reader.remaining === 0 ? 0 : reader.u32()
-  return { cluster, node, generation, starts: Array.from({ length: count }, () => reader.u53()) }
+  return { cluster, node, generation, starts: reader.list(count, () => reader.u53()) }
 }
 
 const MANIFEST_REMEDY =

@@ -254,7 +254,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     this.#next = { handover: section.u53(), attempt: section.u53(), step: section.u53() }
     this.taken = section.u53()
     this.version = section.u53()
-    this.owned = Array.from({ length: section.u32() }, () => readInterval(section))
+    this.owned = section.list(section.u32(), () => readInterval(section))
     if (section.u8() > 0) this.sealed = { ...readHandover(section), revision: section.u53() }
     if (section.remaining > 0) this.#firstRevision = section.u53()
   }

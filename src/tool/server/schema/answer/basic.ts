@@ -5,7 +5,7 @@
  * name begins with `$` stands for one of the other values: `{ "$bigint": "9007199254740993" }`,
  * `{ "$date": "2026-01-31T12:00:00.000Z" }`, `{ "$bytes": "base64" }`, `{ "$map": [[key, value]] }`,
  * `{ "$set": [value] }`, `{ "$number": "NaN" }`, `{ "$undefined": true }`. An object of the application that looks like
- * one of them is `{ "$object": { … } }`.
+ * one of them is `{ "$object": { … } }`. Only answers can have `{ "$regexp": [pattern, flags] }`.
  */
 export type JsonValue = null | boolean | number | string | readonly JsonValue[] | { readonly [name: string]: JsonValue }
 

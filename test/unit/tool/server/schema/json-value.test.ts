@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { ValueCodec } from '../../../../../src/base/value/codec.ts'
-import { fromJson, parseJson, toJson } from '../../../../../src/tool/server/schema/json-value.ts'
+import { fromExport, fromJson, parseJson, toJson } from '../../../../../src/tool/server/schema/json-value.ts'
 
 const codec = new ValueCodec()
 
@@ -28,7 +28,6 @@ describe('a value as JSON', () => {
     ],
     ['undefined in an object', { a: undefined }],
     ['a typed array', new Float64Array([1.5, Number.NaN])],
-    ['a pattern', /a"b/gi],
     ['objects that look like a form', [{ $bigint: '1' }, { $set: { a: 1 } }, { $a: 1, $b: 2 }, { $object: 1 }]],
     ['text that is markup, and half a character', ['<script>alert(1)</script>', '\ud800']],
   ])('%s: it comes back unchanged', (_, value) => {
@@ -75,7 +74,7 @@ describe('a value as JSON', () => {
     ['{"$map":[1]}', '$map must be a list of pairs'],
     ['{"$buffer":["Int32Array","aGVsbG8="]}', '$buffer must be a type and bytes'],
     ['{"$bytes":1}', '$bytes must be bytes in base64'],
-    ['{"$regexp":["(",""]}', '$regexp must be a pattern'],
+    ['{"a":{"$set":[{"$regexp":["a",""]}]}}', 'a request cannot have a $regexp'],
     ['{"$error":{"name":1}}', '$error must be'],
     ['{"$circular":3}', '$circular must be'],
     ['[1,', 'not JSON'],
@@ -108,11 +107,14 @@ describe('a part that takes long to convert', () => {
     expect(toJson(-(16n ** 9000n))).toEqual({ $bigint: `-0x1${'0'.repeat(9000)}` })
   })
 
-  test('the Unicode patterns of a body count together, and others do not count', () => {
-    const body = (flags: string): string =>
-      JSON.stringify([1, 2].map(() => ({ a: { $regexp: ['x'.repeat(5001), flags] } })))
-    expect(() => parseJson(body('iu'))).toThrow(tooLarge(/10000 characters together, got 10002/))
-    expect(parseJson(body('i'))).toHaveLength(2)
+  test('a pattern comes back from an export, and a request can have only an object that looks like one', () => {
+    expect(fromExport(toJson([new Set([/a"b/gi])]))).toEqual([new Set([/a"b/gi])])
+    expect(() => fromExport({ $regexp: ['(', ''] })).toThrow('$regexp must be a pattern')
+    expect(roundTrip({ $regexp: ['a', ''] })).toEqual({ $regexp: ['a', ''] })
+  })
+
+  test('an array with millions of holes is not written as JSON', { tags: 'long' }, () => {
+    expect(() => toJson(Object.assign([], { 2000000: 1 }))).toThrow(tooLarge(/holes/))
   })
 
   test('the refusal of a long number shows only its beginning', () => {

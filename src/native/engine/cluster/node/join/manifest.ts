@@ -277,8 +277,7 @@ export function decodeManifest(bytes: Uint8Array): Manifest {
   const rest = reader.remaining === 0 ? { incarnations: [], isOutdated: false } : readRest(reader)
   const hasList = reader.remaining > 0
   const members = hasList ? readMemberList(reader) : listOf(founders)
-  const readGroups = (): GroupId[] =>
-    hasList ? Array.from({ length: reader.u32() }, () => reader.u32() as GroupId) : []
+  const readGroups = (): GroupId[] => (hasList ? reader.list(reader.u32(), () => reader.u32() as GroupId) : [])
   const groups = { left: readGroups(), caughtUp: readGroups() }
   const damaged = reader.remaining === 0 ? [] : readDamaged(reader)
   const mayHavePromised = reader.remaining > 0 && reader.u8() === 1
@@ -299,7 +298,7 @@ export function decodeManifest(bytes: Uint8Array): Manifest {
 }
 
 function readDamaged(reader: ByteReader): readonly DamagedReplica[] {
-  return Array.from({ length: reader.u32() }, () => {
+  return reader.list(reader.u32(), () => {
     const group = reader.u32() as GroupId
     return { group, confirmed: { index: reader.u53(), term: reader.u53() } }
   })

@@ -7,8 +7,9 @@ type DecimalMark = (typeof DECIMAL_MARKS)[number]
 
 /** The groups of digits may be those of India, such as 12,34,567. */
 const FORMS: Readonly<Record<DecimalMark, RegExp>> = {
-  point: /^([-−+]?)(\d+|[1-9]\d{0,2}([,'’\p{Zs}])(?:(?:\d{3}\3)*|(?:\d\d,)+)\d{3})(?:\.(\d+))?(e[-+]?\d+)?$/iu,
-  comma: /^([-−+]?)(\d+|[1-9]\d{0,2}([.'’\p{Zs}])(?:\d{3}\3)*\d{3})(?:,(\d+))?(e[-+]?\d+)?$/iu,
+  point:
+    /^([-−+]?)(\d+|[1-9]\d{0,2}([,'’\p{Zs}])(?:(?:\d{3}\3){0,99}|(?:\d\d,){1,99})\d{3})(?:\.(\d+))?(e[-+]?\d+)?$/iu,
+  comma: /^([-−+]?)(\d+|[1-9]\d{0,2}([.'’\p{Zs}])(?:\d{3}\3){0,99}\d{3})(?:,(\d+))?(e[-+]?\d+)?$/iu,
 }
 const REMEDY = 'give --decimal point or --decimal comma'
 

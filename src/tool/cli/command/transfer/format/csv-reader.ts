@@ -10,6 +10,8 @@ import { CsvNumbers } from './csv-numbers.ts'
 import { type Row, readRows, separatorOf } from './csv-rows.ts'
 import { type Item, type Items, inOtherCase } from './item.ts'
 
+/** About how many members the objects of a batch may have. A short row has one for each column, too. */
+const BATCH_CELLS = 100_000
 const SUM = /^(grand )?(totals?|sum|summe|gesamt):?$/i
 /** The fields of records that are no texts. */
 const TYPED_FIELDS = ['headers', 'priority', 'others']
@@ -54,7 +56,9 @@ export function csvItems(line: CommandLine, lines: Lines, { start, fields, onNot
           `the first column has no name, and is left out as the numbers of the rows: to keep it, ${renaming(header)}`,
         )
       }
-      yield below.filter((row) => !table.isHeader(row)).map((row) => table.itemOf(row))
+      const data = below.filter((row) => !table.isHeader(row))
+      const step = Math.ceil(BATCH_CELLS / header.cells.length)
+      for (let at = 0; at < data.length; at += step) yield data.slice(at, at + step).map((row) => table.itemOf(row))
     }
     if (last !== header && SUM.test(last.cells.find((cell) => cell !== '') ?? ''))
       tell(`line ${last.number} counts as a record, although it looks like the sum of the others`)

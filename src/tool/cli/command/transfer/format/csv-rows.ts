@@ -4,6 +4,7 @@ import { CsvError, Parser } from 'csv-parse'
 import { PAYLOAD_LIMIT_BYTES } from '../../../../../base/limit.ts'
 import type { CommandLine } from '../../../line/command-line.ts'
 import { type InputLine, isFilled, type Lines } from '../../../line/input.ts'
+import { MOST_COLUMNS } from './csv-cell.ts'
 
 /** A row that is not empty. */
 export interface Row {
@@ -12,6 +13,8 @@ export interface Row {
   readonly cells: readonly string[]
 }
 
+/** From how many characters the separator is guessed. */
+const GUESSED_FROM = 1_000_000
 const SEPARATORS = [',', ';', '\t', '|']
 /** Excel reads the separator from a first line such as `sep=;`. */
 const SEPARATOR_LINE = /^"?sep=(.)"?\s*$/i
@@ -23,7 +26,8 @@ export function separatorOf(line: CommandLine, start: readonly InputLine[]): str
     throw line.wrong(`--separator must be one character or 'tab', got '${given}'`)
   const named = given ?? SEPARATOR_LINE.exec(start[0]?.text ?? '')?.[1]
   if (named !== undefined) return named
-  const text = start.map((each) => each.text).join('\n')
+  const heads = start.map((each) => each.text.slice(0, GUESSED_FROM))
+  const text = heads.join('\n').slice(0, GUESSED_FROM)
   const unquoted = text.replaceAll(/"(?<=(?:^|[,;\t|] *)")[^"]*(?:""[^"]*)*(?:"|$(?!.))/gms, '').split('\n')
   const fits = SEPARATORS.map((separator) => ({ separator, ...commonWidth(unquoted, separator) }))
   const [best, second] = fits.sort((a, b) => b.rows - a.rows || b.width - a.width)
@@ -58,7 +62,10 @@ export async function* readRows(line: CommandLine, lines: Lines, separator: stri
     relax_quotes: true,
     relax_column_count: true,
     max_record_size: PAYLOAD_LIMIT_BYTES,
+    ignore_last_delimiters: MOST_COLUMNS + 1,
     on_record: (cells, { lines: last }) => {
+      if (cells.length > MOST_COLUMNS)
+        throw line.wrong(`the row in line ${next} must have at most ${MOST_COLUMNS} cells, and has more: divide it`)
       if (cells.some((text) => isFilled({ text }))) rows.push({ number: next, cells })
       next = last + 1
       return null

@@ -2,11 +2,9 @@
 
 import type { JsonValue } from '../../../../server/schema/answer/basic.ts'
 import { json } from '../../../terminal/text.ts'
-import { csvCell, MEMBER_PREFIX } from './csv-cell.ts'
+import { csvCell, MEMBER_PREFIX, MOST_COLUMNS } from './csv-cell.ts'
 import { type ExportedRecord, notCarried } from './record-line.ts'
 
-/** Excel has this many columns. */
-const MOST_COLUMNS = 16_384
 /** Without a byte order mark, Excel reads UTF-8 in the encoding of the country. */
 const BYTE_ORDER_MARK = '\ufeff'
 

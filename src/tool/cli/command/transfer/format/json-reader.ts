@@ -7,8 +7,10 @@ import { type InputLine, isFilled, type Lines, tooLong } from '../../../line/inp
 import { parseJson } from '../../../line/value.ts'
 import type { Item, Items } from './item.ts'
 
-/** Matches a text in quotes, also one that lacks its end, or a character that gives JSON its structure. */
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[[\]{},]/g
+/** Matches an escape, a quote, or a character that gives JSON its structure. */
+const TOKEN = /\\.|["[\]{},]/g
+/** The most documents in a batch. One line can have millions. */
+const BATCH_LIMIT = 10_000
 /** Exports of version 0.4.0 have decimal digits beyond the limit. Converting them delays only this command. */
 const LONG_BIGINT = new RegExp(`(?<!"\\$object":)(\\{"\\$bigint":")(-?\\d{${DIGITS_LIMIT + 1},})(?="\\})`, 'g')
 const LINES_HINT = 'or give --format jsonl if each line is one value'
@@ -36,7 +38,11 @@ function hexadecimal(_: string, head: string, digits: string): string {
 
 async function* documents(line: CommandLine, lines: Lines, isArray: boolean): AsyncGenerator<readonly InputLine[]> {
   const splitter = new Splitter(line, isArray)
-  for await (const batch of lines) yield batch.flatMap((each) => splitter.push(each))
+  for await (const batch of lines) {
+    const found: InputLine[] = []
+    for (const each of splitter.split(batch)) if (found.push(each) === BATCH_LIMIT) yield found.splice(0)
+    yield found
+  }
   splitter.end()
 }
 
@@ -46,8 +52,9 @@ class Splitter {
   readonly #isArray: boolean
   #depth = 0
   #elements = 0
-  /** The text of the open document so far, and the line in which it begins. */
+  /** The text of the open document before the present batch, its lines since, and the line in which it begins. */
   #text = ''
+  readonly #lines: string[] = []
   #begin = 0
 
   constructor(line: CommandLine, isArray: boolean) {
@@ -55,10 +62,18 @@ class Splitter {
     this.#isArray = isArray
   }
 
-  push({ number, text }: InputLine): readonly InputLine[] {
-    const found: InputLine[] = []
-    let from = 0
+  *split(batch: readonly InputLine[]): Generator<InputLine> {
+    for (const each of batch) yield* this.#splitLine(each)
+    // V8 keeps each part of a sum of strings, so add few of them.
+    this.#text += this.#lines.splice(0).join('')
+    if (this.#text.length > PAYLOAD_LIMIT_BYTES) throw tooLong(`the JSON from line ${this.#begin} on`)
+  }
+
+  *#splitLine({ number, text }: InputLine): Generator<InputLine> {
+    let [from, isInString] = [0, false]
     for (const { 0: token, index } of text.matchAll(TOKEN)) {
+      if (token === '"') isInString = !isInString
+      if (isInString || token === '"') continue
       if (this.#depth === 0) {
         this.#refuseStray(text.slice(from, token === (this.#isArray ? '[' : '{') ? index : undefined), number)
         if (this.#isArray && this.#begin > 0)
@@ -68,13 +83,11 @@ class Splitter {
       }
       this.#depth += '[{'.includes(token) ? 1 : ']}'.includes(token) ? -1 : 0
       if (this.#depth > (this.#isArray && token === ',' ? 1 : 0)) continue
-      found.push(...this.#take(text.slice(from, this.#isArray ? index : index + 1)))
+      yield* this.#take(text.slice(from, this.#isArray ? index : index + 1))
       from = index + 1
     }
     if (this.#depth === 0) this.#refuseStray(text.slice(from), number)
-    else this.#text += `${text.slice(from)}\n`
-    if (this.#text.length > PAYLOAD_LIMIT_BYTES) throw tooLong(`the JSON from line ${this.#begin} on`)
-    return found
+    else this.#lines.push(`${text.slice(from)}\n`)
   }
 
   end(): void {
@@ -84,7 +97,7 @@ class Splitter {
   }
 
   #take(end: string): readonly InputLine[] {
-    const text = (this.#text + end).trim()
+    const text = (this.#text + this.#lines.splice(0).join('') + end).trim()
     this.#text = ''
     return text === '' ? [] : [{ number: this.#isArray ? ++this.#elements : this.#begin, text }]
   }

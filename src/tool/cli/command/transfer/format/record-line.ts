@@ -8,7 +8,7 @@ import type { WallMillis } from '../../../../../base/time.ts'
 import { ValueCodec } from '../../../../../base/value/codec.ts'
 import { readTime } from '../../../../operation/time-field.ts'
 import type { JsonValue } from '../../../../server/schema/answer/basic.ts'
-import { fromJson, toJson } from '../../../../server/schema/json-value.ts'
+import { fromExport, toJson } from '../../../../server/schema/json-value.ts'
 import type { CommandLine } from '../../../line/command-line.ts'
 
 const CODEC = new ValueCodec()
@@ -59,7 +59,7 @@ export function exportedRecord({ value, others, ...fields }: RecordFields): Expo
 
 function carried(value: unknown): JsonValue {
   const written = toJson(value)
-  const imported = CODEC.decode(CODEC.encode(fromJson(written), Number.POSITIVE_INFINITY))
+  const imported = CODEC.decode(CODEC.encode(fromExport(written), Number.POSITIVE_INFINITY))
   if (isDeepStrictEqual(imported, value)) return written
   throw notCarried('it has a value that JSON Lines cannot represent, such as an array with holes')
 }
@@ -100,9 +100,9 @@ function readFields(given: unknown, fields: ReadonlySet<string>): Omit<RecordLin
     ...(priority === undefined ? {} : { priority: priority as number }),
   }
   const end = expiresAt === undefined ? {} : { expiresAt: timeOf('expiresAt', expiresAt) }
-  if (others === undefined) return { value: fromJson(value ?? null), options, ...end }
+  if (others === undefined) return { value: fromExport(value ?? null), options, ...end }
   if (!Array.isArray(others)) throw badArgument('others', 'a list of values', others)
-  return { value: fromJson(value ?? null), others: others.map((other) => fromJson(other)), options, ...end }
+  return { value: fromExport(value ?? null), others: others.map(fromExport), options, ...end }
 }
 
 function textOf(name: Field, json: JsonValue): string {
