@@ -476,6 +476,7 @@ const SCRIPTS = {
   canary: { checks: 'the simulation finds each planted bug', script: 'scripts/canary.mjs' },
   mutate: { checks: 'the tests notice changes in the named source files', script: 'scripts/mutate.mjs' },
   properties: { checks: 'the property tests pass with other random values', script: 'scripts/properties.mjs' },
+  fuzz: { checks: 'each parser gives a value or a coded error, at a cost in proportion', script: 'scripts/fuzz.mjs' },
   examples: { checks: 'each example runs to its end', script: 'scripts/examples/run.mjs' },
   screenshots: { checks: 'photographs every page of the console', script: 'scripts/picture/pages.mjs' },
   picture: { checks: "makes the README's picture of the console again", script: 'scripts/picture/main.mjs' },
