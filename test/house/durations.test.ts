@@ -77,7 +77,7 @@ function isPublic(node: ts.Declaration): boolean {
   return (
     !node.getSourceFile().isDeclarationFile &&
     !ts.getNameOfDeclaration(node)?.getText().startsWith('#') &&
-    !tags.some(({ tagName }) => ['deprecated', 'internal'].includes(tagName.text))
+    !tags.some(({ tagName }) => tagName.text === 'internal')
   )
 }
 
