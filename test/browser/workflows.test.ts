@@ -3,7 +3,7 @@ import type { Locator, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { defineWorkflow, fixedDelay, open, type RunHandle, type RunStatus, type Troupe } from '../../src/entry/index.ts'
 import { until } from '../process/os-process.ts'
-import { voucher } from '../unit/tool/workflows.ts'
+import { auction, voucher } from '../unit/tool/workflows.ts'
 import { SCRIPT } from './data.ts'
 import { browserPath, Site } from './site.ts'
 
@@ -85,7 +85,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     site = await Site.open(1)
     troupe = await open({
       connect: site.cluster.addresses,
-      workflows: [order, parcel, sender, refund, bulk, rounds, voucher, invoice],
+      workflows: [order, parcel, sender, refund, bulk, rounds, voucher, invoice, auction],
     })
     page = await site.visit('workflows')
     page.setDefaultTimeout(TIMEOUT_MS)
@@ -340,5 +340,16 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     await page.getByRole('link', { name: 'origin' }).waitFor()
     await page.getByRole('link', { name: `note=${SCRIPT}` }).click()
     await shows('Runs', ['copy'])
+  })
+
+  test('a timeline marks the winner of a race, and its cancelled loser', async () => {
+    await (await troupe.workflow(auction).start(undefined, { id: 'lamp' })).result()
+    await go('run?workflow=auction&id=lamp')
+    await page.getByRole('row', { name: /^step bid cancelled/ }).waitFor()
+    await page
+      .getByRole('row', { name: /^race closed won/ })
+      .getByRole('link')
+      .click()
+    await seen('Losers')
   })
 })

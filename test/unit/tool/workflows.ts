@@ -44,6 +44,11 @@ export const voucher = defineWorkflow('voucher', async (run) => {
   await run.step('thank', ({ write }) => write('thank\nyou'))
 })
 
+/** Has a step that loses a race. */
+export const auction = defineWorkflow('auction', (run) =>
+  run.race({ bid: run.step('bid', () => new Promise(() => {})), closed: run.sleep(10) }),
+)
+
 /** Runs a child, and returns its result. */
 export const bundle = defineWorkflow('bundle', (run, input: unknown) => run.child(order, input, { id: `of ${run.id}` }))
 

@@ -10,6 +10,7 @@ import { type Head, hasEnded } from '../history/head.ts'
 import { type Mail, mailOf, NO_COMMAND } from '../history/mail.ts'
 import { type HistoryRecord, largeOf, recordsOf } from '../history/record.ts'
 import type { RunStore } from '../history/store.ts'
+import { tried } from '../history/values.ts'
 import { LargeValues } from '../large/values.ts'
 
 /** Resolves with false if the run has not ended. After a failure, the rest of its data expires with its `retention`. */
@@ -39,21 +40,19 @@ export async function deleteRun(store: RunStore, id: string, options: CallOption
 }
 
 /** Spares most runs the search. A fresh history, which begins later than its run, does not show the earlier waits. */
-function mayHaveTimers({ timeout, startedAt }: Head, records: readonly HistoryRecord[]): boolean {
-  const isTimed = recordsOf(records, 'wait').some(({ deadline }) => Number.isFinite(deadline))
+function mayHaveTimers({ timeout, startedAt, changedAt }: Head, records: readonly HistoryRecord[]): boolean {
+  const isTimed = recordsOf(records, 'wait').some(({ deadline }) => deadline > changedAt && Number.isFinite(deadline))
   const hasOthers = recordsOf(records, 'retry', 'cancelChild').length > 0
   return isTimed || hasOthers || timeout !== Number.POSITIVE_INFINITY || records[0]?.at !== startedAt
 }
 
-/** Finds the messages that would wake the run. The others with its key may serve a gate, a parent or a new run. */
-async function timersOf(store: RunStore, id: string, options: CallOptions): Promise<string[]> {
-  const { driver, codec } = store.parts
+/** Finds the messages that would wake the run later. The others with its key may serve a gate, a parent or a fork. */
+async function timersOf({ parts, workflow }: RunStore, id: string, options: CallOptions): Promise<string[]> {
   const range = { ...options, key: id, limit: Number.POSITIVE_INFINITY }
   const timers: string[] = []
-  for (const state of ['delayed', 'waiting'] as const)
-    for await (const message of driver.messages.peek(mailOf(store.workflow).name, state, range)) {
-      const mail = message.key === id && message.payload.length > 0 && (codec.decode(message.payload) as Mail)
-      if (mail && mail.type === 'wake' && mail.alarm > NO_COMMAND.alarm) timers.push(message.id)
-    }
+  for await (const message of tried(() => parts.driver.messages)?.peek(mailOf(workflow).name, 'delayed', range) ?? []) {
+    const mail = message.key === id && message.payload.length > 0 && (parts.codec.decode(message.payload) as Mail)
+    if (mail && mail.type === 'wake' && mail.alarm > NO_COMMAND.alarm) timers.push(message.id)
+  }
   return timers
 }

@@ -111,9 +111,8 @@ export class WorkflowHandle implements TroupeWorkflow {
       return this.resultOf(await commander.reach(id, call, () => commander.ask(id, asked, call))) as never
     checkRunId(id)
     refuseWithin(commander.store.parts.driver, 'an update')
-    return this.resultOf(
-      await commander.startAndAsk(id, await this.#startOf(id, start.input, asked), asked, call),
-    ) as never
+    const command = await this.#startOf(id, start.input, asked)
+    return this.resultOf(await commander.startAndAsk(id, command, asked, call)) as never
   }
 
   resultOf({ state, value }: End): unknown {

@@ -59,8 +59,10 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
       case 'retry':
         return { ...callOf(record), ...content(record.error, true) }
       case 'failed': {
-        const attempts = attemptsIfStopped(values.decodeError(record.error), stopped.has(record.call))
-        const mark = attempts !== undefined && { type: 'cancelled', attempt: attempts || undefined }
+        // Only the error of a call that this run has stopped counts attempts. Others have met another run's cancellation.
+        const error = values.decodeError(record.error)
+        const attempts = isTroupeError(error, 'CANCELLED') && (stopped.has(record.call) ? 0 : error.details.attempts)
+        const mark = typeof attempts === 'number' && { type: 'cancelled', attempt: attempts || undefined }
         return { ...callOf(record), ...content(record.error, true), ...mark }
       }
       case 'race': {
@@ -96,11 +98,6 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
     const type = (record.type === 'taken' ? 'signal' : record.type) as RunEvent['type']
     return details === false ? [] : { type, at: record.at, ...defined(details) }
   })
-}
-
-/** The error of a stopped step counts its attempts. Without them, the call has only met the cancellation of another run. */
-function attemptsIfStopped(error: unknown, isStoppedChild: boolean): number | undefined {
-  return isTroupeError(error, 'CANCELLED') ? (isStoppedChild ? 0 : error.details.attempts) : undefined
 }
 
 function callOf({ call, attempt, ...times }: { call: string; attempt?: number; at: number; began?: number }): object {

@@ -22,7 +22,7 @@ import type { UndoContext } from '../definition/workflow.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
 import { derived, hasCode } from '../history/values.ts'
 import type { Call, Work } from '../replay/call.ts'
-import { givenUp } from './children.ts'
+import { type ChildPorts, givenUp } from './children.ts'
 import { Output, type OutputPorts } from './output.ts'
 import { OwnCommit, type OwnCommitPorts } from './own-commit.ts'
 
@@ -30,14 +30,12 @@ const FULL_PAUSE_MS: Millis = 500
 /** An attempt fails when its function has lost so many conflicts, and so much time in them. Each counts as `leastMs` or more. */
 const LOST = { runs: 3, ms: 10_000, leastMs: 100 } as const
 
-export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
-  readonly log: OwnCommitPorts['log']
+export interface AttemptPorts extends OutputPorts, OwnCommitPorts, Pick<ChildPorts, 'labels'> {
   readonly parts: TransactionParts &
     Pick<MessageParts, 'around' | 'activity'> & { readonly engineClock: Clock; readonly closed: AbortSignal }
   readonly run: { readonly name: string; readonly id: string }
   /** Holds the other steps of the run's key, or of its workflow. */
   hold(asked: SlowDown): Promise<void>
-  labels(): Record<string, string>
   /** Pauses the run if the last attempt of a step has ended with a bug. Returns whether it has. */
   pausesAt(key: string, error: unknown): boolean
   /** Commits the result and the effects of a step. Rejects with the error of `check`, when the code has seen all records. */
@@ -170,11 +168,10 @@ export class StepAttempt {
     const { parts, results, log } = this.#ports
     const began = Math.max(Math.min(Math.floor(parts.engineClock.wallTime()), log.draftAt), log.history.earliest)
     const begun = { call: this.call.key, attempt: this.#recorded, began }
-    const done = (): Done => this.#done(begun)
     const earlier = this.#isRepeat ? OwnCommit.of(this.#ports, this.call.key) : undefined
     if (earlier !== undefined && (await earlier.look())) {
       this.#end()
-      return earlier.record(done()).then(() => true)
+      return earlier.record(this.#done(begun)).then(() => true)
     }
     this.#isFinal ||= earlier?.isClaimed === true
     const { timeout } = this.#work
@@ -185,7 +182,7 @@ export class StepAttempt {
       )
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
-      await this.#commit(await results.place(done()), effects)
+      await this.#commit(await results.place(this.#done(begun)), effects)
       isCommitted = true
     }
     const working = transactWith(parts, (transaction) => this.#use(transaction), commit)
@@ -198,7 +195,7 @@ export class StepAttempt {
     } finally {
       this.#end()
     }
-    if (!isCommitted) await this.#ports.record(await results.place(done()))
+    if (!isCommitted) await this.#ports.record(await results.place(this.#done(begun)))
     return true
   }
 
@@ -312,8 +309,8 @@ export class StepAttempt {
     const { parts, run } = this.#ports
     if (parts.around === undefined) return undefined
     const kind = this.call.kind === 'undo' ? 'undo' : 'step'
-    const work = { kind, ...run, step: this.call.name, attempt: this.number, labels: this.#ports.labels() } as const
-    return surround(parts.around, work, code)
+    const labels = Object.fromEntries(this.#ports.labels().map(({ name, value }) => [name, value]))
+    return surround(parts.around, { kind, ...run, step: this.call.name, attempt: this.number, labels }, code)
   }
 
   /** Nothing would reverse the effects of a cancelled step that has no `undo`. */

@@ -1,6 +1,5 @@
 /** Serves the calls of a run that concern other runs: starts and stops children, and sends signals. */
 
-import { defined } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
@@ -26,7 +25,8 @@ export interface ChildPorts {
   readonly host: RunHost
   readonly log: RunLog
   readonly head: Head
-  labels(): Record<string, string>
+  /** The run's labels, with the changes that its code has just made. */
+  labels(): Head['labels']
   change(plan: (draft: Draft) => void): Promise<void>
   /** Counts a call as busy until this work has ended. */
   during(call: Call, work: Promise<unknown>): void
@@ -98,9 +98,9 @@ export class Children {
   #startOf({ key, source }: Call, { input, labels: own = NONE, isDetached, isAdopted }: ChildStart): Start {
     const { trace } = this.#ports.head
     const nonce = derived(source, key)
-    const inherited = this.#ports.log.history.rules >= RULES_0_6 ? Object.entries(this.#ports.labels()) : []
+    const inherited = this.#ports.log.history.rules >= RULES_0_6 ? this.#ports.labels() : NONE
     // Too many labels make this run stuck, whereas a refused start would fail it.
-    const labels = relabelled(NONE, [...inherited, ...own]).map(({ name, value }): LabelChange => [name, value])
+    const labels = relabelled(inherited, own).map(({ name, value }): LabelChange => [name, value])
     const parent = isDetached ? undefined : this.#parentOf(key)
     return { type: 'start', input, labels, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce }
   }
@@ -141,7 +141,7 @@ export class Children {
 }
 
 /** The end of a call that is stopped. `attempts` counts those that have begun, and lets the history say "cancelled". */
-export function givenUp({ key }: Pick<Call, 'key'>, attempts = 0, cause?: unknown): TroupeError {
+export function givenUp({ key }: Call, attempts = 0, cause?: unknown): TroupeError {
   const message = `${callTitle(key)} was given up, because it is cancelled or its run is being undone`
-  return new TroupeError('CANCELLED', message, { details: { attempts }, ...defined({ cause }) })
+  return new TroupeError('CANCELLED', message, { details: { attempts }, cause })
 }

@@ -139,8 +139,8 @@ export class Execution {
       change: (plan) => this.#change(plan),
       hold: (asked) => this.#hold(asked),
       readStream: () => this.#readStream(),
-      labels: () => this.#presentLabels(),
       pausesAt: (key, error) => this.#pausesAt(key, error),
+      labels: () => this.#labels() ?? log.head?.labels ?? [],
       commit: (record, effects, check) => this.#commit(record, effects, check),
       commitLate: (record, effects) => storeDebt(host, { head, history, log }, record, effects),
       source: `${definition.name}/${head.nonce.toString(36)}`,
@@ -194,7 +194,7 @@ export class Execution {
       change: (plan) => this.#change(plan),
       during: (call, work) => this.#during(call, work),
       giveUp: (call) => this.#giveUp(call),
-      labels: () => this.#presentLabels(),
+      labels: this.#ports.labels,
     })
     return this.#served
   }
@@ -431,7 +431,8 @@ export class Execution {
 
   #stopRecord(call: Call): NewRecord<'failed'> {
     const { key, work, attempts, began, mayHaveBegun } = call
-    const error = this.replay.values.encodeError(givenUp(call, work && attempts + Number(mayHaveBegun)))
+    const begun = attempts + Number(mayHaveBegun && this.#hasPlace(call))
+    const error = this.replay.values.encodeError(givenUp(call, begun))
     return { type: 'failed', call: key, attempt: work === undefined ? 0 : attempts + 1, began, error }
   }
 
@@ -649,12 +650,6 @@ export class Execution {
       if (!this.#isStopping) this.#halt('paused', error)
       return undefined
     }
-  }
-
-  /** The labels with the changes that the code has made, and that the head may lack. */
-  #presentLabels(): Record<string, string> {
-    const labels = this.#labels() ?? this.#log.head?.labels ?? []
-    return Object.fromEntries(labels.map(({ name, value }) => [name, value]))
   }
 
   #stateOf(isActive: boolean): RunState {

@@ -19,7 +19,7 @@ const BATCH_BYTES = 256 * 1024
 export interface OutputPorts {
   readonly parts: TimePorts & { readonly random: Random }
   readonly values: RunValues
-  readonly log: Pick<RunLog, 'head' | 'history'>
+  readonly log: RunLog
   /** Commits a change, and reads the stream of the run. If either fails, the execution ends. */
   change(plan: (draft: Draft) => void): Promise<void>
   readStream(): Promise<readonly StreamEntry[]>

@@ -28,7 +28,7 @@ const HEAD_BYTES = 2
 
 export interface OwnCommitPorts {
   readonly parts: TransactionParts
-  readonly log: Pick<RunLog, 'head' | 'history' | 'isHeld' | 'draftAt'>
+  readonly log: RunLog
   readonly results: LargeResults
   /** The name of the workflow with the nonce of the history. */
   readonly source: string

@@ -20,7 +20,7 @@ test.each<[string, (context: StepContext) => unknown, StepOptions<unknown>, stri
   ['returns what cannot be stored', async () => never, {}, ['1 UNSERIALIZABLE']],
   [
     'writes too much',
-    ({ set }) => Promise.all(Array.from({ length: 1001 }, (_, key) => set(stock, `${key}`, 1))),
+    ({ set }) => void Array.from({ length: 1001 }, (_, key) => set(stock, `${key}`, 1)),
     {},
     ['1 TOO_LARGE'],
   ],
@@ -31,7 +31,7 @@ test.each<[string, (context: StepContext) => unknown, StepOptions<unknown>, stri
   const flow = defineWorkflow('w', (run) => run.step('work', work, { ...options, maxAttempts: 2 }))
   const { openWith, until } = openWorld()
   const run = await until(openWith({ around }, flow).workflow(flow).start())
-  await expect(until(run.result())).rejects.toThrow()
+  await expect(until(run.result())).rejects.toBeInstanceOf(Error)
   expect(heard).toEqual(expected)
 })
 

@@ -11,6 +11,7 @@ import {
   type Troupe,
   type WorkflowRun,
 } from '../../../../src/entry/index.ts'
+import { replayRuns } from '../../../../src/entry/simulation.ts'
 import { aborted, all, DAY, failing, never, Stage, statesOf, writes } from './stage.ts'
 
 const stock = defineMap<number>('stock')
@@ -169,9 +170,9 @@ describe('a step with an `undo` that finishes late', () => {
       async (run) => {
         await run.step(...stage.undoable('first'))
         void run.child(child)
-        await book(run).finally(() => run.step('tidy', stage.effect('tidy'), { uncancellable: true }))
+        await book(run).catch(() => run.step('tidy', stage.effect('tidy'), { uncancellable: true }))
       },
-      { runs: { concurrency: 1 }, timeout: 5000 },
+      { runs: { concurrency: 1 }, steps: { concurrency: 2 }, timeout: 5000 },
     )
     const troupe = stage.open(flow, child)
     const commits: boolean[] = []
@@ -184,6 +185,7 @@ describe('a step with an `undo` that finishes late', () => {
     expect([commits, stage.done]).toEqual([[true], ['first', 'child', 'tidy', 'undo first', 'undo seat of a']])
     const runs = await all(troupe.workflows.list({ workflow: 'w', labels: { customer: 'ann' } }))
     expect(runs.map(({ state }) => state).sort()).toEqual(['cancelled', 'failed'])
+    expect(await replayRuns(troupe, [flow])).toMatchObject({ ok: true, replayed: 2 })
   })
 })
 
@@ -262,6 +264,24 @@ test.each([0, 1000])('the history marks a race, and the attempts of its losers, 
     'race now unborn',
     'retry step resting 1',
   ])
+})
+
+test('a loser that has only waited for its slot has no attempt, also after a crash', async () => {
+  const flow = defineWorkflow(
+    'w',
+    async (run) => {
+      void run.step('busy', never)
+      await run.race({ queued: run.step('queued', stage.effect('queued')), late: run.signal('late') })
+    },
+    { steps: { concurrency: 1 } },
+  )
+  const first = stage.open(flow)
+  await stage.start(first, flow)
+  const run = (await stage.replace(first, flow)).workflow(flow).run('a')
+  await stage.world.pass(30_000)
+  await stage.tell(run.signal('late'))
+  await stage.result(run)
+  expect(await linesOf(run)).toContain('cancelled step queued')
 })
 
 test('a step that fails with the cancellation of another run has failed', async () => {

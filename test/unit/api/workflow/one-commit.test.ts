@@ -121,7 +121,7 @@ describe('children', () => {
   test('with too many labels together make their parent stuck, and undo nothing', async () => {
     const flow = defineWorkflow('w', async (run) => {
       await run.step(...stage.undoable('paid'))
-      run.label(Object.fromEntries([...'0123456789'].map((name) => [name, name])))
+      run.label(Object.fromEntries(Array.from({ length: 10 }, (_, at) => [`name-${at}`, 'x'])))
       await run.child(leaf, undefined, { labels: { size: 's' } })
     })
     const run = await stage.start(stage.open(flow, leaf), flow)

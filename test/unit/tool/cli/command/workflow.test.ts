@@ -3,7 +3,7 @@ import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import { defineWorkflow, TroupeError } from '../../../../../src/entry/index.ts'
 import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
-import { changedOrder, order, refunding, voucher } from '../../workflows.ts'
+import { auction, changedOrder, order, refunding, voucher } from '../../workflows.ts'
 import { FakeTerminal } from '../fake-terminal.ts'
 
 let world: EntityWorld
@@ -17,6 +17,7 @@ beforeEach(() => {
   program = world.open(
     order,
     picky,
+    auction,
     voucher,
     refunding(() => isBroken),
   )
@@ -66,6 +67,12 @@ describe('one run', () => {
       'T done step charge 2 0 ms 7n',
     ])
     expect(await troupe('workflow show order a --limit 1')).toEqual([0, having(/the latest 1 of 4 events:\n.+\n.+7n$/)])
+  })
+
+  test('a timeline names the winner of a race, and its cancelled loser', async () => {
+    await troupe('workflow start auction --id a')
+    const printed = (await troupe('workflow show auction a'))[1].replaceAll(/ +/g, ' ')
+    expect(printed).toMatch(/race closed won against bid\n\S+ cancelled step bid 1 /)
   })
 
   test('a run answers updates and queries, and its stream is printed to its end', async () => {

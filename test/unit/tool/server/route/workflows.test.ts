@@ -4,7 +4,7 @@ import { defineWorkflow } from '../../../../../src/entry/index.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
 import type { RunsAnswer } from '../../../../../src/tool/server/schema/answer/workflows.ts'
 import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
-import { bundle, order, refunding, voucher } from '../../workflows.ts'
+import { auction, bundle, order, refunding, voucher } from '../../workflows.ts'
 import { type AskOptions, TestApi } from '../api.ts'
 
 let world: EntityWorld
@@ -17,6 +17,7 @@ beforeEach(async () => {
   program = world.open(
     order,
     bundle,
+    auction,
     voucher,
     refunding(() => isBroken),
   )
@@ -108,6 +109,14 @@ describe('one run', () => {
     await start('bundle', 'x')
     const { items } = await get('GET /api/run/history', '?workflow=bundle&id=x')
     expect(items[1]).toMatchObject({ type: 'spawn', child: { workflow: 'order', id: 'of x' } })
+  })
+
+  test('a history marks a race and its loser also without payloads', async () => {
+    await start('auction', 'x')
+    expect((await get('GET /api/run/history', '?workflow=auction&id=x&offset=2&limit=2')).items).toMatchObject([
+      { type: 'race', name: 'closed', losers: ['bid'] },
+      { type: 'cancelled', name: 'bid', attempt: 1 },
+    ])
   })
 
   test('an order says whether it has changed the run, and the audit names the run', async () => {
