@@ -59,8 +59,9 @@ async function reopen(commander: Commander, { id, head, start }: Ended, options:
   const source = undone.length > 0 || isNew || debts.some((debt) => debt.head) ? derived(former, 'retry') : former
   // Undone steps need their places only before other records, so those at the end may run side by side.
   const ordered = saved.slice(0, saved.findLastIndex(({ type }) => type !== 'undone') + 1)
-  const marks: NewRecord[] = [{ type: 'retried', id: source, error: endOf(head).value }, ...ordered.map(savedOf)]
+  const marks: NewRecord[] = [{ type: 'retried', call: 'run', id: source, error: endOf(head).value }]
   if (!records.some(({ type }) => type === 'rules')) marks.push({ type: 'rules', version: history.rules })
+  marks.push(...ordered.map(savedOf))
   const large = [...records, ...saved].flatMap((record) => largeOf(record) ?? [])
   await new LargeValues(store).copy(large, { run: id, nonce: head.nonce }, { run: id, nonce }, options)
   const pages = await store.writePages(id, nonce, [...records, ...marks.map((mark) => recordOf(mark, now))], options)

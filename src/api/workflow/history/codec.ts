@@ -71,7 +71,7 @@ const SLOTS: { readonly [Type in RecordType]: Slots<keyof NewRecord<Type>> } = {
   watcher: { subject: 'parent' },
   fork: { bytes: 'origin' },
   debt: { subject: 'call', bytes: 'origin' },
-  retried: { number: 'id', bytes: 'error' },
+  retried: { subject: 'call', number: 'id', bytes: 'error' },
   saved: { number: 'id', bytes: 'record' },
   undone: { subject: 'call' },
   cancel: { bytes: 'error' },

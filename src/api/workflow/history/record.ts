@@ -86,8 +86,8 @@ interface Fields {
   fork: { origin: Uint8Array }
   /** Follows the records of the run `origin`, whose step has finished late. This run only undoes that step. */
   debt: OfCall & Fields['fork']
-  /** The run had failed with this error, and goes on. `id` is the source of its idempotency keys: see `Call.source`. */
-  retried: { id: number; error: Uint8Array }
+  /** The run had failed, and goes on with `id` as its `Call.source`. Version 0.5.0 pauses at the unknown `call`. */
+  retried: OfCall & { id: number; error: Uint8Array }
   /** An encoded record for `RunHistory.saved`. There, `undone` stands in the place of a step that runs again. */
   saved: { id: number; record: Uint8Array }
   undone: OfCall

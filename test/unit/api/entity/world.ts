@@ -87,7 +87,7 @@ export function replacing<Facet extends object>(facet: Facet, methods: Partial<F
 }
 
 /** A connection for one program. Its end releases the locks of this program, and does not affect the others. */
-function connectionTo(driver: MemoryDriver): MemoryDriver {
+export function connectionTo(driver: MemoryDriver): MemoryDriver {
   const { locks, peers } = driver
   const ends: (() => void)[] = []
   return {

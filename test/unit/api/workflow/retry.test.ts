@@ -13,7 +13,7 @@ import {
   type WorkflowRun,
 } from '../../../../src/entry/index.ts'
 import { testSeeds } from '../../../seeds.ts'
-import { replacing } from '../entity/world.ts'
+import { connectionTo } from '../entity/world.ts'
 import { loadBuild } from './random/builds.ts'
 import { aborted, all, DAY, HOUR, lost, Stage, statesOf } from './stage.ts'
 
@@ -269,7 +269,7 @@ testSeeds(
   },
 )
 
-test('runs that have failed under 0.5.0 go on, and their steps keep or change their keys alike', {
+test('runs that have failed under 0.5.0 are retried, and pause while a program of 0.5.0 has them', {
   tags: 'long',
 }, async () => {
   const code = async (run: WorkflowRun, isSaga: boolean): Promise<void> => {
@@ -281,7 +281,7 @@ test('runs that have failed under 0.5.0 go on, and their steps keep or change th
   const build = await loadBuild(RELEASES['0.5.0'])
   const { driver, time } = stage.world
   const former = build.createTroupe({
-    driver: replacing(driver, { close: async () => {} }),
+    driver: connectionTo(driver),
     clock: time,
     scheduler: time,
     random: new SeededRandom(99),
@@ -289,13 +289,15 @@ test('runs that have failed under 0.5.0 go on, and their steps keep or change th
   })
   down.add('a')
   for (const id of ['plain', 'saga']) await stage.tell(former.workflow('w').startAndSignal(id, id === 'saga', 'go'))
-  await stage.tell(former.drain())
-  await stage.tell(former.close())
-  troupe = stage.open(defineWorkflow('w', code))
+  troupe = stage.open()
   stage.done.length = 0
   expect(await retry({ code: '503' })).toBe(2)
-  await stage.result(troupe.workflow('w').run('plain'))
-  await stage.result(troupe.workflow('w').run('saga'))
+  const runs = ['plain', 'saga'].map((id) => troupe.workflow('w').run(id))
+  await stage.world.pass(1000)
+  expect([await statesOf(...runs), stage.done]).toEqual([['paused', 'paused'], []])
+  await stage.tell(former.drain())
+  await stage.replace(former, defineWorkflow('w', code))
+  for (const run of runs) await stage.result(run)
   expect(stage.done.sort()).toEqual(['charge', "charge''", "seat'"])
 })
 
