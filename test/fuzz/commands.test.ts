@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { test } from 'vitest'
 import { pick } from '../../src/base/random.ts'
 import { hasCommand } from '../../src/native/engine/machine/shard/commands.ts'
 import { Shard } from '../../src/native/engine/machine/shard/shard.ts'
@@ -11,6 +11,11 @@ import { recording, varied } from './recording.ts'
 
 /** How many damaged inputs a shard gets before a fresh one takes its place. */
 const LIFE = 100
+
+interface Applied {
+  readonly input: Buffer
+  readonly entry: Uint8Array
+}
 
 /** Returns shards in the middle of a recorded log. */
 async function shards(name: string): Promise<() => Shard> {
@@ -30,6 +35,28 @@ function snapshotOf(shard: Shard): Buffer {
   return bytes
 }
 
+/** Says why the state of a shard does not decode to itself. */
+function faultOf(shard: Shard): string | undefined {
+  try {
+    const twin = new Shard()
+    twin.restore([new Uint8Array(snapshotOf(shard))])
+    return twin.digest() === shard.digest() ? undefined : 'it has another digest'
+  } catch (error) {
+    return String(error)
+  }
+}
+
+/** Executes the entries again, to name the first one after which the state does not decode to itself. */
+function culpritOf(snapshot: Buffer, entries: readonly Applied[]): string | undefined {
+  const shard = new Shard()
+  shard.restore([new Uint8Array(snapshot)])
+  const found = entries.find(({ entry }) => {
+    shard.apply(entry, () => {})
+    return faultOf(shard) !== undefined
+  })
+  return found?.input.subarray(0, 160).toString('hex')
+}
+
 /** The kind and the body of each command. Its session would drop most mutations as repeats. */
 function* commandsOf(entry: Uint8Array): Generator<Uint8Array> {
   for (const batch = new BatchReader(entry); batch.next(); ) {
@@ -43,19 +70,19 @@ test('a shard answers each damaged command, and its state then decodes to itself
   const kinds = Array.from({ length: 256 }, (_, kind) => kind).filter((kind) => hasCommand(LEVEL, kind))
   const samples = [...varied(recorded), ...kinds.map((kind) => Buffer.alloc(32).fill(kind, 0, 1))]
   const fresh = await shards('commands')
-  let [shard, age] = [fresh(), 0]
+  const born = (shard: Shard) => ({ shard, first: snapshotOf(shard), entries: [] as Applied[] })
+  let life = born(fresh())
   const parse = (input: Buffer): string => {
+    const { shard, first, entries } = life
     const batch = new BatchWriter()
     batch.add(command(input[0] ?? 0, (writer) => writer.raw(input.subarray(1))))
+    const entry = batch.finish(shard.time + 10_000, LEVEL)
+    const isLast = entries.push({ input, entry }) === LIFE
+    if (isLast) life = born(fresh())
     let status = 0
-    const used = shard
-    if (++age % LIFE === 0) shard = fresh()
-    used.apply(batch.finish(used.time + 10_000, LEVEL), (_, reply) => (status = reply[0] ?? 0))
-    if (used !== shard) {
-      const twin = new Shard()
-      expect(() => twin.restore([new Uint8Array(snapshotOf(used))])).not.toThrow()
-      expect(twin.digest()).toBe(used.digest())
-    }
+    shard.apply(entry, (_, reply) => (status = reply[0] ?? 0))
+    const fault = isLast ? faultOf(shard) : undefined
+    if (fault !== undefined) throw new Error(`the state after the command ${culpritOf(first, entries)}: ${fault}`)
     return `${input[0]} ${status}`.replaceAll(/./g, (digit) => 'abcdefghij'[Number.parseInt(digit, 10)] ?? '-')
   }
   await fuzz(2000, { name: 'commands', samples, parse })

@@ -272,7 +272,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
 
   #retake({ number, from, until }: Handover, intervals: readonly KeyInterval[], task: Task): void {
     const isTaken = this.taken >= number && this.owns({ from, until })
-    this.taken = isTaken ? number : Math.min(this.taken, number - 1)
+    this.taken = isTaken ? number : Math.min(this.taken, Math.max(0, number - 1))
     this.#assign(isTaken ? [...intervals, { from, until }] : intervals, task)
   }
 

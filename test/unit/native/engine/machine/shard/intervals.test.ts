@@ -242,3 +242,10 @@ test.each([
     expect(apply(target, SECOND, receiveCommand({ handover: 1, attempt: 1 }, TAIL))[0]?.status).toBe(status)
   },
 )
+
+test('a shard that retakes the move 0 has a snapshot that can be read', () => {
+  const [shard, copy] = [new Shard(LIMITS), new Shard(LIMITS)]
+  apply(shard, SECOND, retakeCommand({ number: 0, shard: 7, ...TAIL }, []))
+  copy.restore(shard.freeze().chunks())
+  expect(copy.digest()).toBe(shard.digest())
+})
