@@ -364,7 +364,7 @@ export function decodeGroupState(reader: ByteReader): GroupState {
     const stage = reader.u8()
     const member = members[reader.u16()] ?? 0
     const committed = reader.u53()
-    // A lease that has withdrawn can still keep a partition, although the group has no members.
+    // Nodes of 0.5.0 show the partition of a lease that has withdrawn as yielding, also in a group without members.
     if (stage > 2 || (stage === 1 && member === 0))
       throw malformed(`a partition of a consumer group has the invalid state ${stage} with the owner ${member}`)
     partitions.push({

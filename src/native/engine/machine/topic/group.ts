@@ -72,7 +72,12 @@ export class ConsumerGroup {
 
   get state(): GroupState {
     const partitions = this.#shares.map(({ owner, yielding, committed }) => {
-      return { owner, yielding, committed: committed === 0 ? undefined : committed - 1 }
+      // The state can name only members, so it shows no lease that has withdrawn.
+      return {
+        owner,
+        yielding: this.has(yielding) ? yielding : 0,
+        committed: committed === 0 ? undefined : committed - 1,
+      }
     })
     return { generation: this.generation, members: [...this.#members], partitions }
   }

@@ -391,3 +391,14 @@ test('a client can read the state of a group whose last member has withdrawn and
     partitions: [{ owner: 0 }],
   })
 })
+
+test('the partition that a withdrawn lease keeps is not announced as that of another member', () => {
+  const group = new ConsumerGroup('billing')
+  group.join(7, 1, 1)
+  group.join(8, 1, 2)
+  group.leave(7, 3, 0)
+  const state = decodeGroupState(new ByteReader(group.announcement))
+  expect(state).toMatchObject({ members: [8], partitions: [{ owner: 0, yielding: 0 }] })
+  expect(state).toEqual(group.state)
+  expect(group.mayCommit(7, 0, 1)).toBe(true)
+})
