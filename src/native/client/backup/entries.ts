@@ -16,7 +16,7 @@ import type { BackupBlock, BackupEntries } from './format.ts'
 const KIND = { register: 1, eventual: 2, ranged: 3, expiring: 4 } as const
 /** About how many bytes a block has. */
 const BLOCK_BYTES: number = 512 * 1024
-/** How many keys of range-sharded maps are written at once. */
+/** How many keys are written at once. */
 const AT_ONCE = 512
 const ALL = { from: '', until: '' }
 
@@ -74,7 +74,7 @@ export async function* leaderlessBlocks(
 }
 
 interface Loading {
-  /** Whether an interrupted restoration may have got this far; false after the first key that was new. */
+  /** Whether an interrupted restoration may have got this far; false after the first batch with a new key. */
   readonly mayExist: boolean
   readonly epoch: RestoreEpoch
   /** Awaited before each key without a leader is written. Resolves with the fencing token of the write. */
@@ -92,28 +92,35 @@ export async function loadEntries(
   options: CallOptions,
 ): Promise<boolean> {
   const reader = new ByteReader(entries)
-  const ranged: (() => Promise<unknown>)[] = []
   let isKnown = mayExist
   while (reader.remaining > 0) {
-    const kind = reader.u8()
-    const [map, key] = [reader.text(), reader.text()]
-    const isRanged = kind === KIND.ranged || kind === KIND.expiring
-    const fenced = { ...options, warrant: isRanged ? undefined : await claim() }
-    if (kind === KIND.register) {
-      await registers.set(map, key, reader.blob(), { ...fenced, ifRevision: 0n }).catch(ignoreConflict)
-    } else if (isRanged) {
-      const value = reader.blob()
-      const end = kind === KIND.expiring ? reader.u53() / 1000 : Number.POSITIVE_INFINITY
-      ranged.push(async () => {
-        const ttl = end - clock.wallTime()
-        if (ttl > 0) await epoch.write({ type: 'set', map, key, value, ttl })
-      })
-    } else if (kind === KIND.eventual) {
-      isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, fenced)
-    } else throw malformed(`an entry has the unknown kind ${kind}`)
+    const writes: (() => Promise<unknown>)[] = []
+    // A batch begins when the one before has ended. So after a batch with a new key, all later keys are new.
+    const isDoubted = isKnown
+    while (reader.remaining > 0 && writes.length < AT_ONCE) {
+      const kind = reader.u8()
+      const [map, key] = [reader.text(), reader.text()]
+      const isRanged = kind === KIND.ranged || kind === KIND.expiring
+      const fenced = { ...options, warrant: isRanged ? undefined : await claim() }
+      if (kind === KIND.register) {
+        const value = reader.blob()
+        writes.push(() => registers.set(map, key, value, { ...fenced, ifRevision: 0n }).catch(ignoreConflict))
+      } else if (isRanged) {
+        const value = reader.blob()
+        const end = kind === KIND.expiring ? reader.u53() / 1000 : Number.POSITIVE_INFINITY
+        writes.push(async () => {
+          const ttl = end - clock.wallTime()
+          if (ttl > 0) await epoch.write({ type: 'set', map, key, value, ttl })
+        })
+      } else if (kind === KIND.eventual) {
+        const entry = { key, items: readItems(reader) }
+        writes.push(async () => {
+          if (!(await eventualMaps.load(map, entry, isDoubted, fenced))) isKnown = false
+        })
+      } else throw malformed(`an entry has the unknown kind ${kind}`)
+    }
+    await allEnded(writes.map((write) => write()))
   }
-  for (let at = 0; at < ranged.length; at += AT_ONCE)
-    await allEnded(ranged.slice(at, at + AT_ONCE).map((write) => write()))
   return isKnown
 }
 
