@@ -142,7 +142,8 @@ const REAL_NODES = {
     options: ['from'],
   },
   platform: {
-    checks: 'the shop loses nothing on a platform that obeys only readiness, and kills after five seconds',
+    checks:
+      'the shop loses nothing on a platform that obeys only readiness, limits processor time, and kills after five seconds',
     files: ['test/process/unattended/deploys.test.ts'],
     size: { counts: 'megabytes', default: 1000 },
     isOnlyCampaign: true,

@@ -1,4 +1,7 @@
-/** The campaign `platform`: the platform obeys only readiness, kills after five seconds, and gives each replica an empty disk. */
+/**
+ * The campaign `platform`: the platform obeys only readiness, and kills after five seconds. It gives each replica an empty
+ * disk, and during the deploys a quarter of a core.
+ */
 
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -12,13 +15,21 @@ import { HAS_S3, startS3 } from '../../s3.ts'
 import { type Stage, staged } from '../stage.ts'
 import { audit, auditPayments, fillShelves } from './audit.ts'
 import { Customers } from './customers.ts'
-import { Platform, type Replica } from './platform.ts'
+import { Platform, type Replica, type Rules } from './platform.ts'
 
 const MEGABYTES = sizeOf('platform', 0)
 const STOPPED_MEGABYTES = 50
 const CUSTOMERS = 2
 const PHOTOS = defineMap<Uint8Array>('photos')
 const PHOTO_BYTES = 100_000
+/** Each kind of map has 100 keys for each megabyte: 100,000 at the default size. */
+const KEYS_OF_MEGABYTE = 100
+const MAPS = [
+  defineMap<string>('hashed'),
+  defineMap<string>('ranged', { sharding: 'range' }),
+  defineMap<string>('registers', { consensus: 'paxos' }),
+  defineMap<string>('eventual', { consistency: 'eventual', merge: 'last-writer-wins' }),
+] as const
 const SLOW = { timeout: 120_000 }
 const SETTINGS = { SESSION_SECRET: 'a secret that is only for testing the shop', TROUPE_ROLES: 'automatic' }
 const RULES = { mountsDisks: false, killsAfterMs: 5000 }
@@ -85,8 +96,13 @@ function batchesOf(megabytes: number): readonly (readonly string[])[] {
   return Array.from({ length: megabytes }, (_, batch) => Array.from({ length: 10 }, (_one, at) => `${batch}.${at}`))
 }
 
-async function openShop(stage: Stage, megabytes: number, more: Record<string, string> = {}) {
-  const platform = await Platform.on(stage, { ...SETTINGS, ...more }, RULES)
+function* smallBatchesOf(megabytes: number): Generator<readonly string[]> {
+  for (let batch = 0; batch < megabytes; batch++)
+    yield Array.from({ length: KEYS_OF_MEGABYTE }, (_, at) => `${batch}.${at}`)
+}
+
+async function openShop(stage: Stage, megabytes: number, more: Record<string, string>, rules: Rules) {
+  const platform = await Platform.on(stage, { ...SETTINGS, ...more }, rules)
   await platform.growTo(3)
   await withClient(platform, async (client) => {
     await fillShelves(client)
@@ -95,6 +111,8 @@ async function openShop(stage: Stage, megabytes: number, more: Record<string, st
         keys.map((key) => [key, photoOf(key)]),
         SLOW,
       )
+    for (const keys of smallBatchesOf(megabytes))
+      await Promise.all(MAPS.flatMap((map) => keys.map((key) => client.map(map).set(key, key, SLOW))))
   })
   return { platform, customers: new Customers(platform, new SeededRandom(1)) }
 }
@@ -114,15 +132,21 @@ async function auditAll(platform: Platform, { purchases }: Customers, megabytes:
       const isIntact = (key: string, at: number) => Buffer.from(found[at]?.value ?? []).equals(photoOf(key))
       expect(keys.filter((key, at) => !isIntact(key, at))).toEqual([])
     }
+    for (const keys of smallBatchesOf(megabytes)) {
+      for (const map of MAPS) {
+        const found = await Promise.all(keys.map((key) => client.map(map).get(key, SLOW)))
+        expect(found.map((entry) => entry?.value)).toEqual(keys)
+      }
+    }
   })
   auditPayments(platform.history, purchases)
 }
 
 test(
   'the shop loses nothing in deploys, a rollback, a release that crashes, and scaling',
-  { timeout: 3_600_000 },
+  { timeout: 4 * 3_600_000 },
   staged(async (stage) => {
-    const { platform, customers } = await openShop(stage, MEGABYTES)
+    const { platform, customers } = await openShop(stage, MEGABYTES, {}, { ...RULES, cores: 0.25 })
     await customers.during(CUSTOMERS, async () => {
       for (const [name, happen] of Object.entries(EVENTS)) {
         const [begun, failed] = [performance.now(), customers.failures.length]
@@ -148,7 +172,7 @@ test(
     const s3 = await startS3()
     stage.afterwards(() => s3.close())
     const backup = { ...s3.environment, TROUPE_BACKUP: `${s3.address('shop')}&every=1h&restore=automatic` }
-    const { platform, customers } = await openShop(stage, STOPPED_MEGABYTES, backup)
+    const { platform, customers } = await openShop(stage, STOPPED_MEGABYTES, backup, RULES)
     await customers.during(CUSTOMERS, () => sleep(10_000))
     await discard(platform, platform.replicas)
     measureStops(stage, platform)

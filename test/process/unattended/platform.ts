@@ -10,11 +10,12 @@ import { Faults } from '../fault/faults.ts'
 import { freePorts, OsProcess, until } from '../os-process.ts'
 import type { Stage } from '../stage.ts'
 import { Journal } from './journal.ts'
+import { limitCores } from './quota.ts'
 
 export const MOST_REPLICAS = 7
 const DISK_SIZE = 'size=512m'
 const PROBE_MS = 500
-const READY_MS = 600_000
+const READY_MS = 1_800_000
 /** As in Kubernetes, so many probes in a row must fail. */
 const FAILED_PROBES = 3
 const NODE_OPTIONS = `--import ${new URL('wrong-clock.mjs', import.meta.url)}`
@@ -35,11 +36,13 @@ export function canMount(): boolean {
   return spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir()]).status === 0
 }
 
-interface Rules {
+export interface Rules {
   /** Whether each disk is a small file system of its own, which can fill up. Default: true. */
   readonly mountsDisks?: boolean
   /** How long after `SIGTERM` the platform kills. Default: never. */
   readonly killsAfterMs?: number
+  /** The processor time of each replica, in cores. Default: no limit. */
+  readonly cores?: number
 }
 
 export class Platform {
@@ -92,6 +95,7 @@ export class Platform {
     const environment = { ...this.#environment, ...this.#faults.environmentOf(basename(disk)), NODE_OPTIONS, ...own }
     const child = new OsProcess(process.execPath, ['examples/shop/server.mjs'], environment)
     const replica = { address, port, disk, process: child, isReady: false }
+    if (this.#rules.cores !== undefined) void limitCores(child, this.#rules.cores)
     this.replicas = [...this.replicas, replica]
     this.history.push(replica)
     this.journal.note(`${address} starts on ${disk}`)
