@@ -3,6 +3,7 @@
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { defineMap, defineQueue, defineTopic, defineWorkflow, type Troupe } from '../../src/entry/index.ts'
 import { MemoryBudget } from '../../src/native/engine/cluster/node/shared/memory-budget.ts'
+import { findProblems } from '../../src/tool/server/diagnosis/problems.ts'
 import { Fleet } from '../workload/fleet.ts'
 import { Replica } from './replica.ts'
 import { Scene } from './scene.ts'
@@ -62,10 +63,11 @@ test('a replica that is cut off is not ready, while a client that reaches both s
   for (const _ of scene.cluster.nodes) expect(await isReady(client)).toBe(true)
 })
 
-test('without a majority of the acceptors, only a program that uses Paxos maps is not ready', async () => {
+test('without a majority of the acceptors, programs stay ready, and the health and the diagnosis name the maps', async () => {
   scene = await Scene.begin({ nodes: 9, shards: 1 })
   const [user, other] = [scene.application().troupe, scene.application().troupe]
   await scene.settled(user.map(defineMap('flags', { consensus: 'paxos' })).set('a', 1))
+  await scene.settled(user.map(defineMap('quotas', { consensus: 'paxos' })).set('a', 1))
   await scene.pass(5000)
   const groups = scene.cluster.status(scene.leader)?.groups.slice(1) ?? []
   const shardsOn = (node: string) => groups.filter(({ replicas }) => replicas.includes(node)).length
@@ -73,10 +75,16 @@ test('without a majority of the acceptors, only a program that uses Paxos maps i
   const lost = acceptors.toSorted((one, next) => shardsOn(one) - shardsOn(next)).slice(0, 3)
   for (const node of lost) scene.cluster.crash(node)
   await scene.pass(6000)
-  expect([await isReady(user), await isReady(other)]).toEqual([false, true])
+  expect([await isReady(user), await isReady(other)]).toEqual([true, true])
+  const { isWritable, reasons } = await scene.settled(user.health())
+  const problem = expect.stringMatching(/^NO_QUORUM Paxos maps flags, quotas: .* Start n.*troupe recover/)
+  expect([isWritable, reasons]).toEqual([false, [expect.stringMatching(/^NO_QUORUM Paxos maps/)]])
+  const status = scene.cluster.status(acceptors.find((node) => !lost.includes(node)) ?? scene.leader)
+  const found = status && findProblems({ status, events: [], queues: [] })
+  expect(found).toContainEqual({ code: 'NO_QUORUM', severity: 'error', message: problem })
   for (const node of lost) scene.cluster.restart(node)
   await scene.pass(6000)
-  expect(await isReady(user)).toBe(true)
+  expect(await scene.settled(user.health())).toMatchObject({ isReady: true, isWritable: true })
 })
 
 test('a removed replica is ready exactly if its calls work', async () => {

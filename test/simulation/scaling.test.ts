@@ -300,7 +300,7 @@ test('a stand-by takes the vote of a crashed node at once, so another node may c
 })
 
 test('a cluster shrinks to any one of its nodes, and grows again', async () => {
-  const { fleet, stop, rest, members, problems } = await begin('automatic', 4)
+  const { scene, fleet, stop, rest, members, problems } = await begin('automatic', 4)
   for (const node of [N1, N2, N3]) {
     await stop(node)
     expect(await problems()).toEqual([])
@@ -310,6 +310,8 @@ test('a cluster shrinks to any one of its nodes, and grows again', async () => {
   for (const node of [N1, undefined]) fleet.start(node)
   await rest()
   fleet.kill(N4)
+  // The shards may have their leaders before the meta group has one.
+  await scene.pass(2000)
   expect(await problems()).toEqual([])
 })
 
@@ -336,7 +338,7 @@ test('a node that was cut off until a spare took its place joins again, and brin
 })
 
 test('a node joins again with its old disk after it has been a member with another one', async () => {
-  const { cluster, fleet, rest, problems } = await begin('automatic', 3)
+  const { cluster, fleet, start, rest, problems } = await begin('automatic', 3)
   const site = cluster.roster.site(N3)
   fleet.kill(N3)
   const unmounted = site.storage.copy(() => {})
@@ -345,7 +347,7 @@ test('a node joins again with its old disk after it has been a member with anoth
   await rest()
   cluster.wipe(N3)
   Object.assign(site, { storage: unmounted, losses: 0 })
-  fleet.start(N3)
+  await start(N3)
   await rest()
   fleet.kill(N1)
   expect(await problems()).toEqual([])

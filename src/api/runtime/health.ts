@@ -15,7 +15,7 @@ import type { WorkerProblems } from '../message/worker-problems.ts'
 export interface Health {
   /**
    * Whether this program can serve its calls: it reaches all shards and engines, no worker has failed for good, and it
-   * is not about to end. A broker behind an outbox may be away. Use it for readiness checks, and never for restarts: a
+   * is not about to end. Paxos maps, and a broker behind an outbox, may be away. Use it for readiness checks, and never for restarts: a
    * lost majority does not return if more nodes stop.
    */
   readonly isReady: boolean
@@ -236,7 +236,16 @@ function reasonOf(error: unknown): string {
 }
 
 export function writeProblems(status: ClusterStatus): readonly WriteProblem[] {
-  return [...shardProblems(status), ...diskProblems(status), ...memoryProblems(status)]
+  return [...shardProblems(status), ...paxosProblems(status), ...diskProblems(status), ...memoryProblems(status)]
+}
+
+/** If shards lack their majority too, their remedy also brings the Paxos maps back. */
+function paxosProblems(status: ClusterStatus): readonly WriteProblem[] {
+  if (status.paxosOutage === undefined || withoutMajority(status).length > 0) return []
+  const { missing, maps } = status.paxosOutage
+  const found = `NO_QUORUM Paxos maps${maps.length > 0 ? ` ${namesOf(maps)}` : ''}: a majority of their nodes is out of reach.`
+  const remedy = `Start ${missing.join(', ')} with the same disks, which loses nothing. If the disks are lost, run \`troupe recover\`.`
+  return [{ code: 'NO_QUORUM', message: `${found} ${remedy}` }]
 }
 
 /** A node without memory refuses the writes of the shards that it leads, and those that need no leader. */

@@ -39,6 +39,11 @@ export interface ClusterStatus {
    * without nodes, and from nodes of earlier versions.
    */
   readonly accepts?: Acceptance
+  /**
+   * Set while the answering node reaches no majority of the nodes that store the Paxos maps. It names the `missing` nodes,
+   * and the first of these `maps` of which it has a copy.
+   */
+  readonly paxosOutage?: { readonly missing: readonly string[]; readonly maps: readonly string[] }
   /** Whether data is still being copied or loaded, so that the answering node cannot become ready. Undefined means no. */
   readonly awaitsCopy?: boolean
   /** Whether the answering node is getting its own copy of all data, and is not ready meanwhile. Undefined means no. */

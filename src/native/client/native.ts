@@ -112,7 +112,7 @@ export function nativeDriver(options: NativeDriverOptions, router: Router = new 
     outcome: (operationId: string, call: CallOptions): Promise<OperationOutcome> =>
       askOutcome(router, operationId, call),
     status: (call: CallOptions): Promise<ClusterStatus> => askStatus(router, call),
-    ping: pingOf(router, !options.direct, (call) => registers().ping(call)),
+    ping: pingOf(router, !options.direct),
     // A client has no node of its own, so it reports no measures: each node reports its own.
     ...(options.direct ? {} : { measures }),
     catchUp: (call: CallOptions): Promise<void> => catchUp(router, call),

@@ -73,20 +73,13 @@ const PAGE_LIMIT = 65_536
 export class NativeRegisters implements Registers {
   readonly #router: Router
   readonly #rounds: KnownRounds
-  #isUsed = false
 
   constructor(router: Router) {
     this.#router = router
     this.#rounds = new KnownRounds(router.clock, router.sessions)
   }
 
-  /** Reads a register, unless this program has never used one: a first read would make the cluster choose acceptors. */
-  async ping(options: CallOptions): Promise<void> {
-    if (this.#isUsed) await this.get('troupe/ping', '', options)
-  }
-
   async get(map: string, key: string, options: CallOptions): Promise<StoredValue | Absent> {
-    this.#isUsed = true
     const writer = new ByteWriter(64)
     writeRegisterCall(writer, { map, key, change: { type: 'get' }, waitMs: waitOf(options) })
     const answer = await this.#router.submit(new Operation(GET, { map, key, value: writer.take() }), options)
@@ -113,7 +106,6 @@ export class NativeRegisters implements Registers {
   }
 
   async *scan(map: string, range: KeyRange, options: RegisterScanOptions): AsyncGenerator<ScannedEntry> {
-    this.#isUsed = true
     // The character after the one that separates the name of the map from the key.
     const until = range.until === '' ? `${map}\u0001` : `${map}\0${range.until}`
     const span = { from: `${map}\0${range.from}`, until }
@@ -146,7 +138,6 @@ export class NativeRegisters implements Registers {
   }
 
   async #write(call: WriteCall, options: RegisterWriteOptions): Promise<RegisterAnswer> {
-    this.#isUsed = true
     const { map, key, change } = call
     const request = new RegisterWrite(call, options.timeout ?? DEFAULT_TIMEOUT_MS, this.#rounds)
     const operation = new Operation(fenced(WRITES[change.type], options), { map, key, request })

@@ -1,4 +1,4 @@
-/** Finds out whether the calls of this driver reach all shards, and the maps without a leader. */
+/** Finds out whether the calls of this driver reach all shards, and the eventually consistent maps. */
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -35,7 +35,7 @@ type Ping = (options: CallOptions) => Promise<void>
  * @param hasNode whether the program runs the node. Its first success then waits until the node has its data, because a
  * platform takes that success as the signal to discard older replicas. A spare that gets a copy later fails meanwhile.
  */
-export function pingOf(router: Router, hasNode: boolean, pingRegisters: Ping): Ping {
+export function pingOf(router: Router, hasNode: boolean): Ping {
   let isStarting = hasNode
   return async (options) => {
     const wasAway = router.own?.isAway
@@ -45,7 +45,6 @@ export function pingOf(router: Router, hasNode: boolean, pingRegisters: Ping): P
       await readShards(router, status.accepts?.eventual === false, brief)
       if (isStarting) status = await askStatus(router, options)
     }
-    if (status.accepts?.paxos === false) await pingRegisters(brief)
     // While the program uses other nodes, the status is theirs.
     const { own } = router
     if (own !== undefined && (own.isAway || wasAway === true))

@@ -4,6 +4,7 @@ import { type ByteReader, type ByteWriter, malformed, NO_BYTES } from '../../../
 import type { NodeId } from '../../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../../base/limit.ts'
 import type { Acceptor, Acceptors } from '../protocol/paxos/acceptors.ts'
+import { MOST_PARTS } from '../protocol/paxos/digests.ts'
 import type { PaxosMessage } from '../protocol/paxos/message.ts'
 import { readBallot, writeBallot } from '../protocol/paxos/state.ts'
 
@@ -19,6 +20,8 @@ const MESSAGE = {
   acceptors: 9,
   list: 10,
   listed: 11,
+  digest: 12,
+  digested: 13,
 } as const satisfies Record<PaxosMessage['type'], number>
 
 type Asked = Extract<PaxosMessage, { readonly key: string }>
@@ -35,6 +38,10 @@ function writeAsked(writer: ByteWriter, message: Asked): void {
   writer.u53(message.epoch)
   writer.u53(message.id)
   writer.text(message.key)
+  if (message.type === 'digest') {
+    writer.u32(message.parts)
+    return
+  }
   if (message.type === 'list') {
     writer.text(message.until)
     writer.u32(message.limit)
@@ -50,6 +57,10 @@ function writeAnswered(writer: ByteWriter, message: Answered): void {
   writer.u53(message.id)
   writer.u53(message.life)
   if (message.type === 'refused') writer.u53(message.round)
+  if (message.type === 'digested') {
+    writer.u32(message.digests.length / 2)
+    for (const sum of message.digests) writer.u32(sum >>> 0)
+  }
   if (message.type === 'listed') {
     writer.u32(message.keys.length)
     for (const key of message.keys) writer.text(key)
@@ -80,6 +91,8 @@ export function readPaxosMessage(reader: ByteReader): PaxosMessage {
       return { type: 'erase', ...readAsked(reader), ballot: readBallot(reader) }
     case MESSAGE.list:
       return { type: 'list', ...readAsked(reader), until: reader.text(), limit: reader.u32() }
+    case MESSAGE.digest:
+      return { type: 'digest', ...readAsked(reader), parts: readParts(reader) }
     case MESSAGE.acceptors:
       return { type: 'acceptors', acceptors: readAcceptors(reader) }
     default:
@@ -98,11 +111,19 @@ function readAnswer(reader: ByteReader, type: number): PaxosMessage {
       return { type: 'promise', ...answered, ...readState(reader), floor: reader.u53() }
     case MESSAGE.listed:
       return { type: 'listed', ...answered, keys: reader.list(reader.u32(), () => reader.text()) }
+    case MESSAGE.digested:
+      return { type: 'digested', ...answered, digests: new Int32Array(2 * readParts(reader)).map(() => reader.u32()) }
     case MESSAGE.found:
       return { type: 'found', ...answered, ...readState(reader) }
     default:
       throw malformed(`a message about registers has the unknown type ${type}`)
   }
+}
+
+function readParts(reader: ByteReader): number {
+  const parts = reader.u32()
+  if (parts < 1 || parts > MOST_PARTS) throw malformed(`digests must have 1 to ${MOST_PARTS} parts, got ${parts}`)
+  return parts
 }
 
 function readAsked(reader: ByteReader): Pick<Asked, 'epoch' | 'id' | 'key'> {
@@ -115,14 +136,16 @@ function readState(reader: ByteReader): Pick<Extract<Answered, { readonly type: 
   return { accepted, state: state.length === 0 ? undefined : state }
 }
 
-/** Marks the length of `next`. */
-const COPIED = 128
+/** Marks the length of `present` if learners follow, and that of `next` if it has all registers. */
+const MARK = 128
 
-export function writeAcceptors(writer: ByteWriter, { epoch, present, next, floor, isCopied }: Acceptors): void {
+export function writeAcceptors(writer: ByteWriter, acceptors: Acceptors): void {
+  const { epoch, present, next, floor, isCopied, learners } = acceptors
   writer.u53(epoch)
   writer.u53(floor)
-  writeList(writer, present, 0)
-  writeList(writer, next, isCopied ? COPIED : 0)
+  writeList(writer, present, learners ? MARK : 0)
+  writeList(writer, next, isCopied ? MARK : 0)
+  if (learners) writeList(writer, learners, 0)
 }
 
 function writeList(writer: ByteWriter, acceptors: readonly Acceptor[], mark: number): void {
@@ -134,9 +157,16 @@ function writeList(writer: ByteWriter, acceptors: readonly Acceptor[], mark: num
 }
 
 export function readAcceptors(reader: ByteReader): Acceptors {
-  const first = { epoch: reader.u53(), floor: reader.u53(), present: readList(reader, reader.u8()) }
-  const marked = reader.u8()
-  return { ...first, next: readList(reader, marked & ~COPIED), ...(marked >= COPIED && { isCopied: true }) }
+  const [epoch, floor, first] = [reader.u53(), reader.u53(), reader.u8()]
+  const [present, second] = [readList(reader, first & ~MARK), reader.u8()]
+  const lists = {
+    epoch,
+    floor,
+    present,
+    next: readList(reader, second & ~MARK),
+    ...(second >= MARK && { isCopied: true }),
+  }
+  return first >= MARK ? { ...lists, learners: readList(reader, reader.u8()) } : lists
 }
 
 function readList(reader: ByteReader, count: number): readonly Acceptor[] {

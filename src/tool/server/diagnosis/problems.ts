@@ -1,6 +1,6 @@
 /** Finds the problems that the status, the queues and the log of a cluster show by themselves. */
 
-import { describeRival, missingVoters, namesOf, writeProblems } from '../../../api/runtime/health.ts'
+import { describeRival, missingVoters, namesOf, withoutMajority, writeProblems } from '../../../api/runtime/health.ts'
 import { workflowOfQueue } from '../../../api/workflow/queue-name.ts'
 import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.ts'
 import { TIMERS } from '../../../contract/middleware/combined.ts'
@@ -35,10 +35,11 @@ const WAITING_MS = 10_000
 const LEAST_VOTERS = 3
 
 export function findProblems({ status, events, queues = [] }: Situation): readonly Found[] {
+  const hasLostShards = status.level !== undefined && withoutMajority(status).length > 0
   const shards = writeProblems(status).map(
     (problem): Found => ({
       ...problem,
-      ...(problem.code === 'NO_QUORUM' && status.level !== undefined && { message: describeLoss(status) }),
+      ...(problem.code === 'NO_QUORUM' && hasLostShards && { message: describeLoss(status) }),
       severity: 'error',
     }),
   )

@@ -23,6 +23,7 @@ export interface GroupChangesPorts {
   readonly isAlive: (node: NodeId) => boolean
   /** Whether a member has been silent for a while. Only the leader of the meta group knows that. */
   readonly isAway: (node: NodeId) => boolean
+  readonly readiness: { hasCopy(peer?: NodeId): boolean }
   readonly requests: MemberRequests
   readonly manifest: { remember(facts: ReturnType<Groups['retire']>, then: () => void): void }
 }
@@ -81,7 +82,9 @@ export class GroupChanges {
     if (groups.meta?.isLeader === true && hasZones(groups.memberList)) this.#pending.add(META_GROUP)
     if (this.#pending.size === 0) return false
     const receivers = new Set([...this.#pending].flatMap((id) => this.#receiversOf(groups.get(id))))
-    const mayCopy = mayCopyOf(groups.pace.rules, shardMap, (id) => groups.holders(id))
+    const mayCopy = this.#leavesCopies
+      ? () => false
+      : mayCopyOf(groups.pace.rules, shardMap, (id) => groups.holders(id))
     let isChanging = false
     for (const id of this.#pending) {
       const group = groups.get(id)
@@ -91,6 +94,13 @@ export class GroupChanges {
       else if (this.#isTakenOver(id, shardMap)) this.#drop(group)
     }
     return isChanging
+  }
+
+  /** Whether this node stops, and a member with all data stays. A copy would then only delay the move of the votes. */
+  get #leavesCopies(): boolean {
+    const { groups, readiness, self } = this.#ports
+    const stopping = stoppingOf(groups.memberList)
+    return stopping.includes(self) && groups.members.some((node) => !stopping.includes(node) && readiness.hasCopy(node))
   }
 
   /** Changes the members of a group that this node leads. Returns whether more changes will follow. */
@@ -114,6 +124,7 @@ export class GroupChanges {
       waiting,
       muted: mutedOf(list),
       stopping: stoppingOf(list),
+      leader: this.#ports.self,
       zones: zonesOf(list),
     }
     const change = nextChange(core.configuration, wanted, peers)
@@ -121,7 +132,9 @@ export class GroupChanges {
     const isCopying = waiting.length > 0 || this.#receiversOf(group).some(isAlive)
     if (change !== undefined || isCopying || !isComplete || !isCommitted(core)) return true
     if (!this.#isReported(id, shardMap.epoch, [...incoming, ...learners])) return false
-    for (const replica of this.#goals.keys()) if (replica.startsWith(`${id} `)) this.#goals.delete(replica)
+    // A stand-by keeps the goal that it has reached, so that a stop does not wait for another one.
+    const kept = learners.map((node) => `${id} ${core.term} ${node}`)
+    for (const key of this.#goals.keys()) if (key.startsWith(`${id} `) && !kept.includes(key)) this.#goals.delete(key)
     this.#pending.delete(id)
     return false
   }

@@ -39,6 +39,7 @@ export interface MembersPorts
   readonly transport: { readonly generations: ReadonlyMap<string, number> }
   readonly liveness: BridgePorts['liveness'] & { hasAnswered(node: NodeId): boolean }
   readonly readiness: BridgePorts['readiness'] & {
+    readonly isAnyStopping: boolean
     keepsData(node: NodeId): boolean
     hasCopy(peer?: NodeId): boolean
     has(step: 'announced', peer: NodeId): boolean
@@ -295,6 +296,16 @@ export class Members {
     return { isDone: next === undefined, replicas: 0 }
   }
 
+  /** Proposes other roles. During a stop, their shard map is in the same entry, unless another change may come first. */
+  #recast(meta: Group, state: ClusterState): void {
+    const { groups, readiness } = this.#ports
+    const isUrgent =
+      readiness.isAnyStopping && !groups.pace.rules.isPaused && meta.applied.index === meta.core.last.index
+    const shardMap = isUrgent ? nextShardMap(state) : undefined
+    proposeMembers(meta, state.list)
+    if (shardMap !== undefined) proposeShardMap(meta, shardMap)
+  }
+
   /** Lets a node leave, or lets a new one take its name. */
   #letGo(request: Departing, { meta, shardMap }: Leading): MemberProgress {
     const { groups } = this.#ports
@@ -355,7 +366,7 @@ export class Members {
     const hasRoles = groups.level >= LEVEL_0_4
     const recast = hasRoles ? (withRoles(state, health) ?? withoutGone(state, health)) : undefined
     if (recast !== undefined) {
-      proposeMembers(meta, recast)
+      this.#recast(meta, { ...state, list: recast })
       return true
     }
     if (isPlanned && !hasLeavers && this.#candidates.size === 0) return false

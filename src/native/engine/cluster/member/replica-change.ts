@@ -22,8 +22,10 @@ export interface Peers {
   readonly waiting?: readonly NodeId[]
   /** The nodes that lose their votes without waiting for successors. Default: none. */
   readonly muted?: readonly NodeId[]
-  /** The nodes that have announced their stop. If their successors are ready, all votes move at once. Default: none. */
+  /** The nodes that have announced their stop. Their votes move at once, as far as successors are ready. Default: none. */
   readonly stopping?: readonly NodeId[]
+  /** The leader's own vote moves after theirs, so that they wait for two commits and no election. */
+  readonly leader?: NodeId
   /** Default: none. */
   readonly zones?: Zones
 }
@@ -32,7 +34,7 @@ export interface Peers {
 export function nextChange(
   present: Configuration,
   wanted: WantedMembers,
-  { hasCaughtUp, isAlive, waiting = [], muted = [], stopping = [], zones = new Map<string, string>() }: Peers,
+  { hasCaughtUp, isAlive, waiting = [], muted = [], stopping = [], leader, zones = new Map<string, string>() }: Peers,
 ): WantedMembers | undefined {
   if (present.outgoing.length > 0) return
   const voters = present.incoming
@@ -45,9 +47,11 @@ export function nextChange(
   }
   const others = voters.filter((node) => !muted.includes(node))
   const isShrinking = others.length < voters.length && 2 * others.filter(isAlive).length > others.length
-  const isSwap = leaving.length > 0 && leaving.length === missing.length && votes.ready.length === missing.length
-  const isUrgent = isSwap && leaving.every((node) => stopping.includes(node))
-  const candidates = isUrgent ? wanted.voters : isShrinking ? others : nextVoters(voters, wanted.voters, votes, zones)
+  const stoppers = leaving.filter((node) => stopping.includes(node))
+  const urgent = stoppers.filter((node) => node !== leader || stoppers.length === 1).slice(0, votes.ready.length)
+  const swapped = [...voters.filter((node) => !urgent.includes(node)), ...votes.ready.slice(0, urgent.length)]
+  const candidates =
+    urgent.length > 0 ? swapped : isShrinking ? others : nextVoters(voters, wanted.voters, votes, zones)
   // Give the new members their votes only if a majority of them answers: otherwise the group would stop.
   const next = 2 * candidates.filter(isAlive).length > candidates.length ? candidates : voters
   const learners = [...missing, ...wanted.learners].filter((node) => !next.includes(node) && !waiting.includes(node))

@@ -196,9 +196,14 @@ export class ClusterNode {
   #applied(group: Group): void {
     if (this.#parts.members.hasNextStep(group)) this.#context.reviewAfter(0)
     if (group.id !== META_GROUP) return
-    this.#parts.groups.reviewMeta()
+    const { groups, leaderless, readiness } = this.#parts
+    const { memberList, shardMap } = groups
+    groups.reviewMeta()
     this.#context.isTopologyStale = true
-    this.#parts.leaderless.acceptors.review()
+    const isCopying = leaderless.acceptors.review()
+    // A node that stops has only seconds, so each step begins as soon as the one before is committed.
+    const isChanged = groups.memberList !== memberList || groups.shardMap !== shardMap
+    if ((isChanged || isCopying) && readiness.isAnyStopping) this.#context.reviewAfter(0)
   }
 
   #observe(event: GroupEvent): void {

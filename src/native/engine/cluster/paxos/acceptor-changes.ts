@@ -31,8 +31,12 @@ export interface AcceptorChangesPorts {
   readonly registers: PaxosRegisters
   readonly requests: MemberRequests
   readonly isAlive: (node: NodeId) => boolean
+  /** Whether a member has loaded all shards. */
+  readonly hasCopy: (node: NodeId) => boolean
   /** See `AcceptorView.keepers`. */
   readonly keepers: () => readonly NodeId[] | undefined
+  /** See `AcceptorView.learners`. */
+  readonly learners: () => readonly NodeId[]
 }
 
 /** How long a new cluster waits for the reports of all members before it chooses the first acceptors. */
@@ -111,13 +115,15 @@ export class AcceptorChanges {
     // The meta group lists a member as lost only once all acceptors have skipped its revisions.
     const listed = groups.meta && appliedMembers(groups.meta)
     const lost = listed === undefined ? [] : lostOf(listed)
-    const keepers = this.#steadyKeepers()
+    const [keepers, learners] = [this.#steadyKeepers(), this.#ports.learners()]
     const isGone = ({ node, life }: Acceptor): boolean =>
       keepers?.includes(node) === false && !hasLife(acceptors?.present ?? [], life)
     if (acceptors?.isCopied === true && acceptors.next.some(isGone)) this.#shrunkAt = clock.now()
     const places = {
       nodes: groups.voters,
       keepers,
+      learners,
+      isGrowing: learners.some((node) => isAlive(node) && !this.#ports.hasCopy(node)),
       isShrinking: clock.now() - this.#shrunkAt < TOGETHER_MS,
       isUnsettled: clock.now() - this.#voters.since < CALM_MS,
       members: members.filter((node) => !lost.includes(node)),

@@ -2,7 +2,14 @@
 
 import type { NodeId } from '../../../../base/identity.ts'
 import { chooseVoters, concentration, type Zones } from '../../../format/sharding/zones.ts'
-import { type Acceptor, type Acceptors, allAcceptors, hasLife, isMajority } from '../../protocol/paxos/acceptors.ts'
+import {
+  type Acceptor,
+  type Acceptors,
+  allAcceptors,
+  hasLife,
+  isCopying,
+  isMajority,
+} from '../../protocol/paxos/acceptors.ts'
 import { DEFAULT_COPIES } from '../../wire/member.ts'
 import type { AcceptorReport } from '../member/request.ts'
 
@@ -13,10 +20,14 @@ export interface AcceptorView {
   readonly nodes: readonly NodeId[]
   /** The members that can take over with their copies of the shards, the newest first. Undefined without stand-bys. */
   readonly keepers?: readonly NodeId[] | undefined
+  /** The members that stay acceptors when they leave both lists. Default: none. */
+  readonly learners?: readonly NodeId[]
   /** Whether the voters have just changed, so that further stops may follow. Default: false. */
   readonly isUnsettled?: boolean
   /** Whether one of the newest keepers has just gone, so that others may go with it. Default: false. */
   readonly isShrinking?: boolean
+  /** Whether further keepers are about to be ready, so that one copy can serve all new ones. Default: false. */
+  readonly isGrowing?: boolean
   /** All members, those that leave included. */
   readonly members: readonly NodeId[]
   readonly reports: ReadonlyMap<NodeId, AcceptorReport>
@@ -35,10 +46,27 @@ const MOST = 5
 
 type List = readonly Acceptor[]
 
-/** Returns the acceptors of the next epoch; undefined if the present ones stay. */
+/**
+ * Returns the acceptors of the next epoch; undefined if the present ones stay. The lists change with each stop and stall,
+ * so a keeper that leaves them stays a learner. It would otherwise delete registers that the next stop needs.
+ */
 export function nextAcceptors(view: AcceptorView): Acceptors | undefined {
-  const { acceptors, reports } = view
+  const { acceptors } = view
   if (acceptors === undefined) return firstAcceptors(view)
+  const survivors = acceptors.isCopied ? undefined : survivorsOf(view, acceptors)
+  if (survivors !== undefined) return survivors
+  const changed = nextLists(view, acceptors)
+  const { learners: before = [], ...lists } = changed ?? acceptors
+  const learners = allAcceptors(acceptors).filter(
+    ({ node, life }) =>
+      view.learners?.includes(node) === true && lifeOf(view, node) === life && !hasLife(allAcceptors(lists), life),
+  )
+  if (changed === undefined && (isCopying(acceptors) || learners.length === before.length)) return undefined
+  return { ...lists, epoch: acceptors.epoch + 1, ...(learners.length > 0 && { learners }) }
+}
+
+function nextLists(view: AcceptorView, acceptors: Acceptors): Acceptors | undefined {
+  const { reports } = view
   const { present, next, isCopied } = acceptors
   const epoch = acceptors.epoch + 1
   const floor = Math.max(acceptors.floor, ...[...reports.values()].map((report) => report.floor))
@@ -52,8 +80,6 @@ export function nextAcceptors(view: AcceptorView): Acceptors | undefined {
     floor,
   })
   if (!isCopied) {
-    const survivors = survivorsOf(view, acceptors)
-    if (survivors !== undefined) return survivors
     if (next.length === 0) return keep(present).next.length > 0 ? keep(present) : undefined
     // Until all registers are known to the new acceptors, the old ones can always go on without them.
     if (next.some((acceptor) => !isUsable(view, acceptor))) return keep(present)
@@ -89,7 +115,8 @@ function goalsOf(view: AcceptorView): Record<'voters' | 'newest', List> {
   const nodes = view.nodes.filter((node) => known.includes(node) || (keepers?.includes(node) ?? true))
   const { wanted, isComplete, isSpread } = wantedAcceptors({ ...view, nodes })
   const count = countFor(nodes.length)
-  const newest = (keepers ?? []).slice(0, count).map((node) => ({ node, life: lifeOf(view, node) }))
+  const candidates = (keepers ?? []).filter((node) => view.isGrowing !== true || known.includes(node))
+  const newest = candidates.slice(0, count).map((node) => ({ node, life: lifeOf(view, node) }))
   const hasNewest = count > 0 && newest.filter(({ life }) => life !== 0).length === count
   return { voters: isComplete && isSpread ? wanted : [], newest: hasNewest && view.isShrinking !== true ? newest : [] }
 }

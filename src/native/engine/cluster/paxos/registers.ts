@@ -29,7 +29,7 @@ import {
 } from '../../protocol/paxos/acceptors.ts'
 import type { KeyPage } from '../../protocol/paxos/listing.ts'
 import type { PaxosMessage } from '../../protocol/paxos/message.ts'
-import { Paxos } from '../../protocol/paxos/paxos.ts'
+import { Paxos, type PaxosPorts } from '../../protocol/paxos/paxos.ts'
 import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
 import type { Voters } from '../../protocol/raft/quorum.ts'
 import { readAcceptors, readPaxosMessage, writeAcceptors, writePaxosMessage } from '../../wire/paxos.ts'
@@ -37,7 +37,7 @@ import type { AcceptorReport } from '../member/request.ts'
 import { refusal, STALE_TOKEN } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
-export interface RegistersPorts extends TimePorts {
+export interface RegistersPorts extends TimePorts, Pick<PaxosPorts, 'hasDigests' | 'isHurried'> {
   readonly self: NodeId
   readonly random: Random
   readonly store: LocalStore
@@ -78,6 +78,7 @@ const FRAME_BYTES = 256 * 1024
 /** How many outdated registers are deleted in one turn of the event loop. */
 const CLEARED_AT_ONCE = 10_000
 const CALLS_LIMIT = 65_536
+const NAMED_MAPS = 100
 
 const OVERLOADED = refusal(
   'OVERLOADED',
@@ -123,6 +124,8 @@ export class PaxosRegisters {
         isAlive: (other) => other === node || ports.isAlive(other),
         lacksRoom: ports.lacksRoom,
         isCongested: ports.isCongested,
+        hasDigests: ports.hasDigests,
+        isHurried: ports.isHurried,
       },
       now,
     )
@@ -150,6 +153,17 @@ export class PaxosRegisters {
   get voters(): Voters | undefined {
     const { present, next = [] } = this.acceptors ?? {}
     return present && { incoming: present.map(({ node }) => node), outgoing: next.map(({ node }) => node) }
+  }
+
+  /** The first maps of which this node has registers. */
+  get maps(): readonly string[] {
+    const maps: string[] = []
+    for (let from = ''; maps.length < NAMED_MAPS; from = `${maps.at(-1)}\u0001`) {
+      const [key] = this.#core.registers.list({ from, until: '', limit: 1 })
+      if (key === undefined) break
+      maps.push(bareRegister(key).map)
+    }
+    return maps
   }
 
   /** The number of deleted registers that wait until every acceptor can erase them. */

@@ -37,7 +37,7 @@ export interface SnapshotterPorts extends TimePorts {
   damaged(group: GroupId, error: TroupeError): void
   /** Called when the log of a group became shorter: now the node's own stores may be what keeps old segments. */
   shortened(): void
-  /** Whether all other members are connected, and have loaded their data. */
+  /** Whether all members are connected, and have copied and loaded their data. */
   isComplete(): boolean
   /** Whether the disk is so full that only a sweep, which knows the room, writes snapshots. Default: never. */
   readonly isDiskFull?: () => boolean
@@ -179,7 +179,7 @@ export class Snapshotter {
     const id = this.#idle.next(() => logBytesOf(groups) + this.#forgottenBytes)
     const group = id === undefined ? undefined : groups.get(id)
     if (group === undefined || !isRunning(group) || this.#decide(group, share) === 'not-yet') return
-    // A node that starts has few writes, but no time to spare. A member that is away will need the log.
+    // A node that starts or copies has few writes, but no time to spare. A member that is away will need the log.
     const isCalm = [...groups.values()].every(({ isLoaded }) => isLoaded) && this.#ports.isComplete()
     if (isCalm) this.#take(group, share, groups, true)
     else this.#idle.add(group.id)

@@ -3,6 +3,7 @@
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { binarySearch } from '../../../../base/collection/lists.ts'
 import { compareKeys, isInRange, positionOf } from '../../../../base/key/key-order.ts'
+import { Digests } from './digests.ts'
 import { type Ballot, compareBallots, hasValue, isSameBallot, NO_BALLOT, readBallot, writeBallot } from './state.ts'
 
 /** The keys from `from` up to `until`, which is excluded. */
@@ -34,6 +35,7 @@ const FLOOR = '\0floor'
  * had. A late message for an erased register has no higher round, and is refused.
  */
 export class Registers {
+  readonly digests: Digests = new Digests()
   readonly #store: RegisterStore
   #floor: number
   /** The keys in their order; undefined before the first list. */
@@ -43,6 +45,7 @@ export class Registers {
     this.#store = store
     const stored = store.get(FLOOR)
     this.#floor = stored === undefined ? 0 : new ByteReader(stored).u53()
+    for (const key of this.keys()) this.digests.change(key, undefined, this.get(key))
   }
 
   get floor(): number {
@@ -64,7 +67,7 @@ export class Registers {
     const found = this.get(key)
     if (!this.#mayPromise(found, ballot)) return false
     if (found === undefined || !isSameBallot(found.promised, ballot))
-      this.#put(key, { promised: ballot, accepted: found?.accepted ?? NO_BALLOT, state: found?.state })
+      this.#put(key, found, { promised: ballot, accepted: found?.accepted ?? NO_BALLOT, state: found?.state })
     return true
   }
 
@@ -77,7 +80,7 @@ export class Registers {
     // Accept the same message again, because it may arrive twice.
     if (found !== undefined && isSameBallot(found.accepted, ballot)) return true
     if (!this.#mayPromise(found, ballot)) return false
-    this.#put(key, { promised: next, accepted: ballot, state })
+    this.#put(key, found, { promised: next, accepted: ballot, state })
     return true
   }
 
@@ -92,6 +95,7 @@ export class Registers {
     this.raiseFloor(found.promised.round)
     this.#store.set(key, undefined)
     this.#order?.remove(key)
+    this.digests.change(key, found, undefined)
   }
 
   raiseFloor(round: number): void {
@@ -122,21 +126,24 @@ export class Registers {
     return found
   }
 
-  /** Forgets the order of the keys, because registers were removed from the store. */
+  /** Forgets the order of the keys and the digests, because all registers are removed from the store. */
   cleared(): void {
     this.#order = undefined
+    this.digests.clear()
   }
 
   #mayPromise(found: StoredRegister | undefined, ballot: Ballot): boolean {
     return found === undefined ? ballot.round > this.#floor : compareBallots(ballot, found.promised) >= 0
   }
 
-  #put(key: string, { promised, accepted, state }: StoredRegister): void {
+  #put(key: string, before: StoredRegister | undefined, register: StoredRegister): void {
+    const { promised, accepted, state } = register
     const writer = new ByteWriter(32 + (state?.length ?? 0))
     writeBallot(writer, promised)
     writeBallot(writer, accepted)
     writer.raw(state ?? NO_BYTES)
-    if (this.#order !== undefined && this.#store.get(key) === undefined) this.#order.add(key)
+    if (before === undefined) this.#order?.add(key)
+    this.digests.change(key, before, register)
     this.#store.set(key, writer.take())
   }
 }

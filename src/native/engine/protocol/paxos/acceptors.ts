@@ -23,6 +23,11 @@ export interface Acceptors {
   readonly next: readonly Acceptor[]
   /** Whether `next` has all registers too, so that either list can go on alone. This needs level 6. Default: false. */
   readonly isCopied?: boolean
+  /**
+   * Further acceptors, which count in no quorum. They get each change, so they can join a list without a copy. This needs
+   * level 7. Default: none.
+   */
+  readonly learners?: readonly Acceptor[]
   /** At least the highest round of any register that was erased in earlier epochs. */
   readonly floor: number
 }
@@ -53,8 +58,9 @@ export function quorumSize({ present, next }: Acceptors): number {
 }
 
 /** All acceptors of the epoch, each once. */
-export function allAcceptors({ present, next }: Acceptors): readonly Acceptor[] {
-  return next.length === 0 ? present : [...present, ...next.filter(({ life }) => !hasLife(present, life))]
+export function allAcceptors({ present, next, learners }: Acceptors): readonly Acceptor[] {
+  const listed = next.length === 0 ? present : [...present, ...next.filter(({ life }) => !hasLife(present, life))]
+  return learners === undefined ? listed : [...listed, ...learners]
 }
 
 /** The lists that have all registers. */

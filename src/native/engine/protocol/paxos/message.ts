@@ -37,5 +37,8 @@ export type PaxosMessage =
   /** Asks for the registers with a value, from `key` up to `until`, which is excluded. */
   | (Asked & { readonly type: 'list'; readonly until: string; readonly limit: number })
   | (Answered & { readonly type: 'listed'; readonly keys: readonly string[] })
+  /** Asks for the digests of all registers, in so many parts. The key is empty. This needs level 7. */
+  | (Asked & { readonly type: 'digest'; readonly parts: number })
+  | (Answered & { readonly type: 'digested'; readonly digests: Int32Array })
   /** Tells a node the acceptors of a later epoch. */
   | { readonly type: 'acceptors'; readonly acceptors: Acceptors }

@@ -15,10 +15,11 @@ import { Listings, type ListRequest } from './listing.ts'
 import type { PaxosMessage } from './message.ts'
 import { RegisterReads } from './reads.ts'
 import { type ProposerPorts, REVIEW_MS, type RegisterRequest } from './request.ts'
+import { Scan, type ScanPorts } from './scan.ts'
 import { type Ballot, compareBallots, hasValue, isSameBallot, NO_BALLOT } from './state.ts'
 import { RegisterWrites } from './writes.ts'
 
-export interface PaxosPorts {
+export interface PaxosPorts extends Pick<ScanPorts, 'hasDigests' | 'isHurried'> {
   readonly node: NodeId
   readonly random: Random
   readonly store: RegisterStore
@@ -36,7 +37,7 @@ export interface PaxosPorts {
 /** The most messages of a later epoch that wait until this node knows that epoch. */
 const EARLY_LIMIT = 1024
 
-type Asked = Extract<PaxosMessage, { type: 'prepare' | 'accept' | 'read' | 'erase' | 'list' }>
+type Asked = Extract<PaxosMessage, { type: 'prepare' | 'accept' | 'read' | 'erase' | 'list' | 'digest' }>
 
 export class Paxos implements ProposerPorts {
   readonly proposer: number
@@ -140,8 +141,15 @@ export class Paxos implements ProposerPorts {
     for (const { from, message } of this.#early.splice(0)) this.receive(from, message, now)
     const place = acceptors.present.findIndex(({ life }) => life === this.life)
     if (isCopying(acceptors) && place >= 0) {
-      const read = (request: RegisterRequest): void => this.submit(request, this.#now)
-      this.#scan = new Scan({ registers: this.registers, read }, acceptors.epoch, place / acceptors.present.length)
+      const ports: ScanPorts = {
+        ...this.#ports,
+        registers: this.registers,
+        nextId: () => this.nextId(),
+        now: () => this.#now,
+        read: (request) => this.#reads.submit(request, this.#now),
+        settle: (request) => this.#writes.submit(request, this.#now),
+      }
+      this.#scan = new Scan(ports, acceptors, place / acceptors.present.length)
       this.#scan.proceed()
     }
     this.#planReview(now)
@@ -157,6 +165,9 @@ export class Paxos implements ProposerPorts {
   /** Forgets what is left to do for registers that were removed from the store. */
   cleared(): void {
     this.registers.cleared()
+    // The scan would take its registers for erased ones, and so for copied.
+    this.#scan?.stop()
+    this.#scan = undefined
     this.#collector.clear()
     this.#unsynced.clear()
   }
@@ -177,6 +188,7 @@ export class Paxos implements ProposerPorts {
       case 'read':
       case 'erase':
       case 'list':
+      case 'digest':
         if (this.#isPresent(from, message)) this.#answer(from, message, now)
         break
       case 'found':
@@ -184,6 +196,9 @@ export class Paxos implements ProposerPorts {
         break
       case 'listed':
         this.#listings.receive(message)
+        break
+      case 'digested':
+        this.#scan?.receive(message)
         break
       case 'acceptors':
         break
@@ -204,6 +219,7 @@ export class Paxos implements ProposerPorts {
     this.#reads.review(now)
     this.#listings.review(now)
     this.#collector.review(now)
+    this.#scan?.review()
     this.#planReview(now)
   }
 
@@ -214,7 +230,7 @@ export class Paxos implements ProposerPorts {
   #planReview(now: Millis): void {
     if (this.#reviewAt !== Number.POSITIVE_INFINITY) return
     const parts = [this.#writes, this.#reads, this.#listings, this.#collector]
-    if (parts.some(({ isActive }) => isActive)) this.#reviewAt = now + REVIEW_MS
+    if (parts.some(({ isActive }) => isActive) || this.#scan?.isDone === false) this.#reviewAt = now + REVIEW_MS
   }
 
   /**
@@ -239,6 +255,10 @@ export class Paxos implements ProposerPorts {
     }
     if (message.type === 'list') {
       this.send(from, { type: 'listed', id, life, keys: registers.list({ ...message, from: key }) })
+      return
+    }
+    if (message.type === 'digest') {
+      this.#ports.sendAfterPersist(from, { type: 'digested', id, life, digests: registers.digests.of(message.parts) })
       return
     }
     if (message.type === 'erase') {
@@ -308,67 +328,5 @@ export class Paxos implements ProposerPorts {
   #erase(key: string, ballot: Ballot): void {
     const epoch = this.acceptors?.epoch ?? 0
     for (const { node } of this.#acceptors) this.send(node, { type: 'erase', epoch, id: 0, key, ballot })
-  }
-}
-
-const AT_ONCE = 512
-
-interface ScanPorts {
-  readonly registers: Registers
-  read(request: RegisterRequest): void
-}
-
-/**
- * While the acceptors change, each old acceptor makes sure that the new quorums know what it has: it reads all its
- * registers with the joint quorum. When a majority of the old acceptors has done so, the new ones can go on alone.
- */
-class Scan {
-  readonly epoch: number
-  count = 0
-  readonly #ports: ScanPorts
-  /** The registers that are left to read. Later ones need no reading, because the joint quorum accepts them anyway. */
-  readonly #left: string[]
-  #underWay = 0
-  #isStopped = false
-
-  /** @param from the part of the registers at which this scan begins, because scans of the same register would race */
-  constructor(ports: ScanPorts, epoch: number, from: number) {
-    this.#ports = ports
-    this.epoch = epoch
-    const keys = [...ports.registers.keys()]
-    const first = Math.floor(keys.length * from)
-    this.#left = keys.slice(first).concat(keys.slice(0, first))
-  }
-
-  get isDone(): boolean {
-    return this.#left.length === 0 && this.#underWay === 0
-  }
-
-  stop(): void {
-    this.#isStopped = true
-  }
-
-  proceed(): void {
-    while (this.#underWay < AT_ONCE && !this.#isStopped) {
-      const key = this.#left.pop()
-      if (key === undefined) return
-      if (this.#ports.registers.get(key)?.state === undefined) continue
-      this.#underWay++
-      this.#read(key)
-    }
-  }
-
-  #read(key: string): void {
-    const done = (outcome: unknown): void => {
-      if (this.#isStopped) return
-      if (typeof outcome === 'string') {
-        this.#read(key)
-        return
-      }
-      this.#underWay--
-      this.count++
-      this.proceed()
-    }
-    this.#ports.read({ key, change: { type: 'get' }, deadline: Number.POSITIVE_INFINITY, done })
   }
 }

@@ -91,6 +91,11 @@ export function isSameBallot(one: Ballot, other: Ballot): boolean {
 /** The part of a register's state that changes see. */
 export type Present = Pick<RegisterState, 'revision' | 'value'>
 
+/** The ballot that acceptors promise with a state. One without a value reserves no further ballot, because it will be erased. */
+export function promisedWith(ballot: Ballot, { value }: Present): Ballot {
+  return value === undefined ? ballot : { round: ballot.round + 1, proposer: ballot.proposer }
+}
+
 /**
  * Applies a change. Returns the result, and the next state: the same object if nothing has changed.
  *

@@ -27,6 +27,7 @@ import {
   marked,
   NO_BALLOT,
   type Present,
+  promisedWith,
   type RegisterState,
 } from './state.ts'
 
@@ -191,8 +192,7 @@ export class RegisterWrites {
     work.accepted = []
     work.phase = 'accept'
     const { ballot, key } = work
-    // Reserve no next ballot for a register without a value, because the register and its promises will be erased.
-    const following = next.value === undefined ? ballot : { round: ballot.round + 1, proposer }
+    const following = promisedWith(ballot, next)
     work.highest = Math.max(work.highest, following.round)
     const state = encodeState(work.proposed)
     // Keep a copy of the state: its value would otherwise keep the whole received frame in memory.

@@ -18,12 +18,15 @@ const LONGEST_MS: Millis = 50
 /** Lets a peer's news wait if the peer is a spare. Returns false if the peer must get it now. */
 export function postpones(replica: Replica, leadership: Leadership, peer: Progress): boolean {
   const { ranking, now } = replica
-  if (ranking === undefined || leadership.areSparesDue || ranking.syncs?.isSlow === true) return false
-  if (!ranking.isBusyAt(now) || !isSpare(replica, leadership, peer, ranking)) return false
+  if (ranking === undefined || leadership.areSparesDue) return false
+  // Learners with a pace only keep a copy, so they can always wait. Those of the meta group act on its entries.
+  const isCopy = replica.pace !== undefined && replica.configuration.learners.includes(peer.node)
+  if (!isCopy && (ranking.syncs?.isSlow === true || !ranking.isBusyAt(now))) return false
+  if (!isSpare(replica, leadership, peer, ranking)) return false
   // All groups of a node have the same times, so that one frame has the news of all.
   if (leadership.sparesAt === Infinity)
     leadership.sparesAt = nextTick(now, Math.min(replica.timing.heartbeatMs, LONGEST_MS))
-  if (leadership.stalledAt === Infinity && replica.commit < replica.log.lastIndex) {
+  if (!isCopy && leadership.stalledAt === Infinity && replica.commit < replica.log.lastIndex) {
     leadership.stalledAt = nextTick(now + SPARE_MS / 2, SPARE_MS / 2)
     leadership.awaited = replica.log.lastIndex
   }

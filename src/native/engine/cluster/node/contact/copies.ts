@@ -1,7 +1,7 @@
 /** Knows which other nodes have the data of a group. */
 
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
-import { LEVEL_0_5 } from '../../../../format/command/level.ts'
+import { LEVEL_0_5, LEVEL_0_6 } from '../../../../format/command/level.ts'
 import { isKeeper } from '../../../wire/member-state.ts'
 import type { Groups } from '../../group/groups.ts'
 import { inLine, isFit } from '../../member/roles.ts'
@@ -29,6 +29,15 @@ export function readyKeepers(parts: Parts): readonly NodeId[] | undefined {
   }
   const keepers = groups.memberList.members.filter((member) => isKeeper(member) && isFit(member, isReady))
   return inLine(keepers).map(({ node }) => node as NodeId)
+}
+
+/** Lists the members that are to keep their copies of the registers, also while they stall. */
+export function lastingKeepers(parts: Parts): readonly NodeId[] {
+  const { settings, groups, readiness } = parts
+  if (!hasStandbys(parts) || groups.level < LEVEL_0_6) return []
+  const hasRoom = (node: NodeId): boolean => !readiness.standsAside(node === settings.node ? undefined : node)
+  const keepers = groups.memberList.members.filter((member) => isKeeper(member) && isFit(member, hasRoom))
+  return keepers.map(({ node }) => node as NodeId)
 }
 
 /** Whether another node has the data of a group. A report of its replicas also names stand-bys that died as they copied. */

@@ -227,6 +227,8 @@ export class Leaders {
       const successor = this.#successorOf(group)
       if (successor === undefined || (needsReady && !this.#readiness.isReady(successor))) continue
       isAnyLeft = true
+      // An election would delay the end of a change of voters, which other stopping nodes wait for.
+      if (needsReady && group.core.configuration.outgoing.length > 0) continue
       if (this.#haveSettled(group, settleMs, now)) this.#transfer(group, successor)
     }
     return isAnyLeft

@@ -168,6 +168,11 @@ export class Readiness implements NodePart {
     return (this.#reportOf(peer) & STEPS[step]) !== 0
   }
 
+  /** Whether this node or a connected peer has announced its stop. */
+  get isAnyStopping(): boolean {
+    return this.has('announced') || this.peersThat('announced').length > 0
+  }
+
   /** Lists the connected peers that have taken a step of a stop. */
   peersThat(step: StopStep): readonly NodeId[] {
     return [...this.#peers.keys()].filter((peer) => this.has(step, peer))

@@ -11,6 +11,7 @@ import { type ListedMember, type Member, mutedOf, votersAmong } from '../../../w
 import { isKeeper } from '../../../wire/member-state.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
+import { appliedAcceptors } from '../../group/meta.ts'
 import { isFit } from '../../member/roles.ts'
 import { hasData, hasStandbys } from '../contact/copies.ts'
 import type { Leaders } from '../contact/leaders.ts'
@@ -85,7 +86,9 @@ export function awaitsCopy(view: NodeView): boolean {
   const { settings, groups } = view
   const isCrowdedOut = settings.generation > 1 && view.disk.isFullAt(settings.node)
   if (groups.loaded < 1 || (lacksCopy(view) && !isCrowdedOut)) return true
-  if (!settings.choosesRoles || settings.generation > 1) return false
+  if (settings.generation > 1) return false
+  if (!view.leaderless.servesEventual) return true
+  if (!settings.choosesRoles) return false
   const isAble = (node: NodeId): boolean => memberState(view, node) === 'up' && !view.disk.isFullAt(node)
   const { members, copies } = groups.memberList
   const staying = members.filter((member) => isFit(member, isAble))
@@ -105,10 +108,13 @@ export function awaitsCopy(view: NodeView): boolean {
   return !groups.pace.rules.isPaused && servingGroups(groups.shardMap).some(isScarce)
 }
 
-/** Whether the Paxos registers are still to reach the newest keepers. They cannot without a quorum. */
+/** Whether the Paxos registers are still to reach the newest keepers. They cannot without a quorum, but it may only stall. */
 function awaitRegisters(view: NodeView, keepers: readonly ListedMember[]): boolean {
   const { acceptors, voters } = view.leaderless.registers
-  if (acceptors === undefined || voters === undefined || !hasQuorum(view, { ...voters, outgoing: [] })) return false
+  const { meta } = view.groups
+  if (acceptors === undefined || voters === undefined) return meta !== undefined && appliedAcceptors(meta) !== undefined
+  const connected = voters.incoming.filter((node) => node === view.settings.node || view.transport.isTrusted(node))
+  if (2 * connected.length <= voters.incoming.length) return false
   const awaited = keepers.filter(({ node }) => node === view.settings.node || view.readiness.isReady(node as NodeId))
   return completeLists(acceptors).every((list) => {
     const isListed = ({ node }: Member): boolean => list.some((acceptor) => acceptor.node === node)

@@ -46,10 +46,16 @@ export function statusOf(view: NodeView): ClusterStatus {
     accepts: acceptanceOf(view),
     ...(awaitsCopy(view) && { awaitsCopy: true }),
     ...(isCopying && { isCopying }),
-    ...defined({ rival, leaderZone: settings.leaderZone }),
+    ...defined({ rival, leaderZone: settings.leaderZone, paxosOutage: paxosOutageOf(view) }),
     ...migrationOf(groups),
     ...(zones.size === 0 ? {} : { criticalZones: exposureOf(electoratesOf(view), zones) }),
   }
+}
+
+function paxosOutageOf(view: NodeView): ClusterStatus['paxosOutage'] {
+  const { registers } = view.leaderless
+  const unreached = registers.voters && unreachedOf(view, registers.voters)
+  return unreached && { missing: unreached.filter((node) => memberState(view, node) !== 'up'), maps: registers.maps }
 }
 
 function memberStatus(view: NodeView, member: ListedMember): MemberStatus {

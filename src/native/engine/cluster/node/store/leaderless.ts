@@ -3,7 +3,7 @@
 import { hashText } from '../../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { FIRST_LEVEL, LEVEL_0_3 } from '../../../../format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_3, LEVEL_0_6 } from '../../../../format/command/level.ts'
 import { readFenced } from '../../../../format/wire/fencing-token.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
@@ -19,7 +19,7 @@ import { AcceptorChanges, unusedAt } from '../../paxos/acceptor-changes.ts'
 import { PaxosRegisters } from '../../paxos/registers.ts'
 import { LEFT, leaderHint, NODE_OUT_OF_MEMORY, refusal } from '../../stream/refusal.ts'
 import type { Source } from '../../stream/source.ts'
-import { readyKeepers } from '../contact/copies.ts'
+import { lastingKeepers, readyKeepers } from '../contact/copies.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
@@ -116,6 +116,8 @@ export class Leaderless implements NodePart {
       diskRefusal: (bytes) => storage.disk.refusalOfRegister(bytes, acceptors),
       lacksRoom: (bytes) => storage.disk.roomFor(bytes, acceptors) !== 'all',
       isCongested: () => storage.disk.isCongested(acceptors),
+      hasDigests: () => groups.level >= LEVEL_0_6,
+      isHurried: () => parts.readiness.isAnyStopping,
       unusedAt: () => unusedAt(groups, ports.clock),
     })
     this.acceptors = new AcceptorChanges({
@@ -124,6 +126,8 @@ export class Leaderless implements NodePart {
       requests,
       registers: this.registers,
       isAlive: (node) => node === ports.self || shared.isAlive(node),
+      hasCopy: (node) => parts.readiness.hasCopy(node === ports.self ? undefined : node),
+      learners: () => lastingKeepers({ ...parts, settings }),
       keepers: () =>
         readyKeepers({ ...parts, settings })?.filter((node) => node === ports.self || shared.isAlive(node)),
     })

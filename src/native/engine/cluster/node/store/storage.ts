@@ -53,7 +53,7 @@ export class NodeStorage implements NodePart {
     this.eventualLog = newLog(LOCAL_GROUP.eventual, compaction.bytesBetween)
     this.registerLog = newLog(LOCAL_GROUP.paxos, compaction.bytesBetween / 8)
     const damaged = (group: GroupId, error: TroupeError): void => this.#replaceSnapshot(group, error)
-    const isComplete = (): boolean => readiness.areReady(groups.electorate, ports.self)
+    const isComplete = (): boolean => !groups.hasNew && readiness.areReady(groups.members, ports.self)
     const shortened = (): void => this.reviewLocalLogs()
     this.snapshotter = new Snapshotter(
       { ...ports, damaged, isComplete, shortened, level: () => groups.level, fullPeers: () => readiness.full },

@@ -12,14 +12,21 @@ const group = (voters: string, learners = '', outgoing = '') => ({
 interface Health {
   readonly ready?: string
   readonly lost?: string
+  readonly stopping?: string
 }
 
 /** The next change as text: the voters, then the learners. */
-function next(present: ReturnType<typeof group>, wanted: string, { ready = '', lost = '' }: Health = {}) {
+function next(present: ReturnType<typeof group>, wanted: string, health: Health = {}) {
+  const { ready = '', lost = '', stopping = '' } = health
   const change = nextChange(
     present,
     { voters: nodes(wanted), learners: [] },
-    { hasCaughtUp: (node) => nodes(ready).includes(node), isAlive: (node) => !nodes(lost).includes(node) },
+    {
+      hasCaughtUp: (node) => nodes(ready).includes(node),
+      isAlive: (node) => !nodes(lost).includes(node),
+      stopping: nodes(stopping),
+      leader: 'a' as NodeId,
+    },
   )
   return change && `${change.voters.toSorted().join(' ')} | ${change.learners.toSorted().join(' ')}`
 }
@@ -34,6 +41,13 @@ describe('the next change of the members of a group', () => {
   test('a group moves one vote at a time, and begins with the vote of a lost node', () => {
     expect(next(group('a b c', 'd e'), 'a d e', { ready: 'd e', lost: 'c' })).toBe('a b d | e')
     expect(next(group('a b d', 'e'), 'a d e', { ready: 'e' })).toBe('a d e | ')
+  })
+
+  test('the votes of stopping nodes move at once, and that of the leader after them', () => {
+    const health = { ready: 'd e f', stopping: 'a b c' }
+    expect(next(group('a b c', 'd e f'), 'd e f', health)).toBe('a d e | f')
+    expect(next(group('a d e', 'f'), 'd e f', health)).toBe('d e f | ')
+    expect(next(group('a b c', 'd e f'), 'd e f', { ...health, ready: 'e' })).toBe('a c e | d f')
   })
 
   test('a group grows to an odd number of voters, because an even one survives no more failures', () => {

@@ -114,6 +114,26 @@ test('the newest keepers get all Paxos registers beside the voters, and either l
   expect(after({ nodes: [], keepers: [], members: nodes('n4') })).toBe('4: n6:6 n5:5 n4:4')
 })
 
+test('keepers that start together get the Paxos registers in one copy, when the last of them has the shards', () => {
+  const old = nodes('n1', 'n2', 'n3')
+  const view = { acceptors: stable(1, ...old), nodes: old, members, isLate: true, reports: reportsOf(members) }
+  expect(nextAcceptors({ ...view, keepers: nodes('n4', ...old), isGrowing: true })).toBeUndefined()
+  expect(names(nextAcceptors({ ...view, keepers: nodes('n5', 'n4', ...old) }))).toBe(
+    '2: n1:1 n2:2 n3:3 > n5:5 n4:4 n1:1',
+  )
+})
+
+test('a keeper that leaves the lists of Paxos acceptors stays a learner, but not after a recovery', () => {
+  const old = nodes('n1', 'n2', 'n3')
+  const copied = { ...stable(3, ...old), next: ['n4', 'n5', 'n6'].map(acceptorOf), isCopied: true }
+  const view = { nodes: old, keepers: old, learners: nodes('n4', 'n5'), members, isLate: true, reports: reportsOf([]) }
+  const acceptors = nextAcceptors({ ...view, acceptors: copied })
+  expect(acceptors).toMatchObject({ present: copied.present, next: [], learners: copied.next.slice(0, 2) })
+  expect(nextAcceptors({ ...view, acceptors })).toBeUndefined()
+  expect(nextAcceptors({ ...view, acceptors, learners: nodes('n4') })?.learners).toEqual([acceptorOf('n4')])
+  expect(nextAcceptors({ ...view, acceptors, members: nodes('n3', 'n4', 'n5') })).toEqual(stable(5, 'n3'))
+})
+
 test('a voter that still copies the shards becomes no Paxos acceptor', () => {
   const [keepers, voters] = [nodes('n1', 'n2', 'n3'), nodes('n1', 'n2', 'n3', 'n4', 'n5')]
   const view = { acceptors: stable(1, ...keepers), nodes: voters, keepers, members, isLate: true }

@@ -18,6 +18,15 @@ testSeeds(
   },
 )
 
+testSeeds('Paxos registers stay linearizable while learners join the acceptors with what they have', 10, (seeds) => {
+  for (const seed of seeds) {
+    const run = new Run(seed, true)
+    run.hasLearner = true
+    run.execute()
+    expect(checkLinearizable(run.history.operations), `seed ${seed}`).toMatchObject({ verdict: 'linearizable' })
+  }
+})
+
 test('Paxos registers stay linearizable while nodes crash, lose connections and replace each other', {
   tags: 'long',
 }, () => {

@@ -47,6 +47,8 @@ export class Run {
   }
 
   #isOver = false
+  /** Whether the node that another one has replaced keeps its registers. */
+  hasLearner = false
 
   #client(): void {
     const { scene } = this
@@ -170,7 +172,7 @@ export class Run {
           time.at(time.now() + 20, review)
           return
         }
-        scene.configure(next)
+        scene.configure(next, [], this.hasLearner ? now.slice(0, 1) : [])
         if (!this.#isOver) time.at(time.now() + 200 + random.next() * 2000, () => change(next))
       }
       time.at(time.now() + 20, review)

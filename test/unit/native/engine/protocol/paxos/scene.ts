@@ -83,11 +83,11 @@ export class Scene {
   }
 
   /** Makes these nodes the acceptors, or with `next` begins to replace them. */
-  configure(present: readonly string[], next: readonly string[] = []): void {
+  configure(present: readonly string[], next: readonly string[] = [], learners: readonly string[] = []): void {
     const acceptors = (ids: readonly string[]) => ids.map((id) => ({ node: id as NodeId, life: this.site(id).life }))
     const floor = Math.max(0, ...[...this.sites.values()].map(({ core }) => core?.registers.floor ?? 0))
     const epoch = (this.latest?.epoch ?? 0) + 1
-    this.latest = { epoch, present: acceptors(present), next: acceptors(next), floor }
+    this.latest = { epoch, present: acceptors(present), next: acceptors(next), learners: acceptors(learners), floor }
     for (const site of this.sites.values()) this.#tell(site, this.latest)
   }
 

@@ -1,0 +1,118 @@
+/** A platform kills replicas two seconds after its signal, and each of them runs for only a quarter of the time. */
+
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { defineMap } from '../../src/api/data/map/map.ts'
+import { required } from '../../src/base/assert.ts'
+import type { NodeId } from '../../src/base/identity.ts'
+import { Fleet } from '../workload/fleet.ts'
+import { throttle } from '../workload/throttle.ts'
+import { Scene } from './scene.ts'
+
+const MAPS = [
+  defineMap<string>('flags', { consensus: 'paxos' }),
+  defineMap<string>('users'),
+  defineMap<string>('notes', { consistency: 'eventual', merge: 'last-writer-wins' }),
+] as const
+const KEYS = Array.from({ length: 600 }, (_, at) => `key-${at}`)
+const KILL_MS = 2000
+
+async function begin(seed: number) {
+  const scene = Scene.unfounded({ shards: 16, seed, syncMs: [1, 5] })
+  onTestFinished(() => scene.close())
+  const { cluster } = scene
+  cluster.settings = { choosesRoles: true }
+  const fleet = new Fleet(cluster)
+  await scene.pass(5000)
+  const { troupe } = scene.application()
+  for (const map of MAPS) await scene.settled(Promise.all(KEYS.map((key) => troupe.map(map).set(key, key))))
+  await scene.settled(troupe.close())
+
+  const untilReady = async (nodes: readonly NodeId[]): Promise<void> => {
+    for (const node of nodes) {
+      const { troupe } = scene.application([node])
+      for (const end = scene.now + 120_000; !(await scene.settled(troupe.health())).isReady; await scene.pass(200))
+        expect(scene.now).toBeLessThan(end)
+      await scene.settled(troupe.close())
+    }
+  }
+  return {
+    scene,
+    grow: async (count: number): Promise<void> => {
+      const nodes = Array.from({ length: count }, () => fleet.start())
+      await scene.pass(100)
+      await untilReady(nodes)
+    },
+    /** Signals the nodes with these numbers in this order, kills them, and checks that the others have lost nothing. */
+    remove: async (...numbers: number[]): Promise<void> => {
+      const nodes = numbers.map((number) => `n${number}` as NodeId)
+      const ends = cluster.nodes.map((node) => throttle(cluster, node, scene.random))
+      const before = scene.events.length
+      for (const node of nodes) {
+        fleet.signal(node)
+        await scene.pass(100 * scene.random.next())
+      }
+      await scene.pass(KILL_MS)
+      for (const node of nodes) fleet.kill(node)
+      const copied = scene.events
+        .slice(before)
+        .map((event) => (event.type === 'registers-copied' ? event.registers : 0))
+      for (const end of ends) end()
+      await untilReady(cluster.nodes)
+      const { troupe } = scene.application()
+      for (const map of MAPS) {
+        const found = await scene.settled(Promise.all(KEYS.map((key) => troupe.map(map).get(key))))
+        expect(found.map((entry) => entry?.value)).toEqual(KEYS)
+      }
+      expect(Math.max(0, ...copied)).toBeLessThan(KEYS.length / 4)
+    },
+  }
+}
+
+const STOPS = [
+  { added: 3, stopped: [1, 2, 3] },
+  { added: 4, stopped: [1, 2, 3, 4] },
+  { added: 4, stopped: [7, 1, 2, 3] },
+  { added: 4, stopped: [5, 1, 6, 2] },
+  { added: 4, stopped: [7, 6, 5, 4] },
+  { added: 0, stopped: [1, 2] },
+]
+
+test.each(STOPS.map((stop, at) => ({ ...stop, seed: at + 1 })))(
+  'after $added new replicas are ready, the stop of $stopped copies no map and costs no majority (seed $seed)',
+  async ({ added, stopped, seed }) => {
+    const { grow, remove } = await begin(seed)
+    await grow(added)
+    await remove(...stopped)
+  },
+)
+
+test('a replica that has replaced one other has all registers, so it can be the last one', async () => {
+  const { grow, remove } = await begin(1)
+  await grow(1)
+  await remove(1)
+  await remove(2, 3)
+})
+
+test('ready replicas keep their registers while they stall', async () => {
+  const { scene, grow, remove } = await begin(1)
+  await grow(3)
+  const stalled = ['n5', 'n6'].map((node) => scene.cluster.roster.site(node as NodeId).computer)
+  for (const computer of stalled) computer.pause()
+  await scene.pass(4000)
+  for (const computer of stalled) computer.resume()
+  await scene.pass(2000)
+  await remove(1, 2, 3)
+})
+
+test('a stand-by syncs its log once for several writes, also if the leader is not busy', async () => {
+  const { scene, grow } = await begin(1)
+  await grow(1)
+  const { log } = required(scene.cluster.roster.site('n4' as NodeId).running, 'a running node')
+  const commit = vi.spyOn(log, 'commit')
+  const users = scene.application().troupe.map(MAPS[1])
+  for (const key of KEYS.slice(0, 100)) {
+    await scene.settled(users.set(key, key))
+    await scene.pass(11)
+  }
+  expect(commit.mock.calls.length).toBeLessThan(70)
+})
