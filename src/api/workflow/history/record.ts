@@ -11,7 +11,7 @@ export type CallKind = NonNullable<RunEvent['kind']>
  */
 export const RULES_0_6 = 6
 /** The version of the rules for new runs. */
-export const RULES_VERSION: number = RULES_0_6
+export const RULES_VERSION = 6
 
 /** `call` is the key of a call: see {@link callKey}. In a ticket, it may also be `RUN_TICKET`. */
 type OfCall = { call: string }
