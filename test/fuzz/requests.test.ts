@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { TroupeError } from '../../src/base/error.ts'
 import { pick, type Random } from '../../src/base/random.ts'
 import { sizeOf } from '../campaign.ts'
 import { openApiWorld } from '../unit/tool/server/cluster-api.ts'
@@ -119,7 +120,8 @@ test('no request with an odd value gives INTERNAL', async () => {
       client.abort()
     })
     for (let ms = 0; ms < 100 && !client.signal.aborted; ms += 5) await cluster.run(5)
-    client.abort()
+    // The HTTP server gives this reason. The list of actions would note any other as `INTERNAL`.
+    client.abort(new TroupeError('CLOSED', 'the client has closed the connection'))
     answered.catch(() => undefined)
   }
   expect([...findings.values()]).toEqual([])

@@ -67,7 +67,7 @@ export function callOf<Given extends unknown[], Response extends object, Answer>
 
 /** The requests of the client use only this method of a connection. */
 function readingForward(connection: Connection): Connection {
-  const send: Connection['send'] = (key, version, write, parse, ...rest) => {
+  const send: Connection['send'] = (...[key, version, write, parse, ...rest]) => {
     const forward: typeof parse = (id, _key, _version, from) => parse(id, key, version, new ForwardReader(from.buffer))
     connection.send(key, version, write, forward, ...rest)
   }
