@@ -273,7 +273,7 @@ export class Replay implements Calls {
   async probe(): Promise<Error | undefined> {
     this.#activity = 'activation'
     for (let round = 0; round < PROBED_STEPS && !this.hasCodeEnded; round++) {
-      for (const call of [...this.open.values()]) if (call.kind === 'step') this.#close(call).resolve(NO_RESULT)
+      for (const call of this.open.values()) if (call.kind === 'step') this.#close(call).resolve(NO_RESULT)
       await this.#ports.settled()
     }
     const { bug } = this

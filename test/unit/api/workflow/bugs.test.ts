@@ -37,7 +37,7 @@ const order = (part: Part, options = {}) =>
 async function reach(workflow: WorkflowDefinition, input?: unknown) {
   let program = stage.open(workflow)
   const client = stage.open()
-  const run = await stage.start(client, workflow, input)
+  const run = client.workflow(workflow.name).run((await stage.start(client, workflow, input)).id)
   await stage.tell(run.signal('go'))
   await stage.world.pass(10_000)
   const deploy = async (next: WorkflowDefinition): Promise<void> => {
@@ -211,7 +211,8 @@ describe('a stored input', () => {
   async function resultOf(version: string, schemas: readonly z.ZodType[], input: unknown) {
     const [former, later] = schemas.map(echo) as [WorkflowDefinition, WorkflowDefinition]
     if (version === '0.5.0') writeAs(stage, version)
-    const run = await stage.start(stage.open(), former, input)
+    const client = stage.open()
+    const run = client.workflow('w').run((await stage.start(client, former, input)).id)
     const program = stage.open(former)
     await stage.tell(run.signal('go'))
     await stage.replace(program, later)

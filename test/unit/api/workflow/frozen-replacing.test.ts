@@ -203,7 +203,10 @@ test('a race does not make a `Promise.all` beside it lose', async () => {
 
 test('an interrupted step without an `undo` runs again, although its scope is cancelled by then', async () => {
   const flow = defineWorkflow('w', async (run) => {
-    const slow = () => stage.done.push('begins') && stage.world.sleep(100_000)
+    const slow = (): Promise<void> => {
+      stage.done.push('begins')
+      return stage.world.sleep(100_000)
+    }
     const scope = run.scope((own) => own.step('slow', slow))
     await run.signal('stop')
     scope.cancel()

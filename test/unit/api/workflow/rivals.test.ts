@@ -93,8 +93,7 @@ test.each([
   const run = await stage.run(flow)
   await stage.world.pass(50)
   for (const value of [1, 2]) await stage.tell(run.signal('go', value))
-  expect(await statesOf(run)).toEqual([state])
-  if (isScoped) expect(await stage.result(run)).toEqual([1, 2])
+  expect([await statesOf(run), isScoped && (await stage.result(run))]).toEqual([[state], isScoped && [1, 2]])
 })
 
 test('a run that rivals have paused can be cancelled, and is then undone', async () => {
