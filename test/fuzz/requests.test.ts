@@ -88,7 +88,7 @@ function requestFor(random: Random, { parameters = [], requestBody }: Operation)
   const isInBody = body !== undefined && random.below(3) > 0
   const pairs = Object.entries(Object(isInBody || random.below(4) === 0 ? query : spoiled(random, query))).slice(0, 20)
   const search = new URLSearchParams(
-    pairs.map(([name, part]) => [name, typeof part === 'string' ? part : JSON.stringify(part)]),
+    pairs.map(([name, part]): [string, string] => [name, typeof part === 'string' ? part : JSON.stringify(part)]),
   )
   return { query: String(search), body: JSON.stringify(isInBody ? spoiled(random, body) : body) }
 }

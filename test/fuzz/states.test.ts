@@ -84,7 +84,7 @@ async function observe([path, encoder, decoder, ...foreign]: (typeof FORMATS)[nu
 
 /** Manifests are encoded within their own module, where a replaced function has no effect. */
 function observeManifests(check: Check): void {
-  const { remember } = StoredManifest.prototype
+  const remember = Reflect.get(StoredManifest.prototype, 'remember')
   vi.spyOn(StoredManifest.prototype, 'remember').mockImplementation(function (this: StoredManifest, change, then) {
     const facts = { ...this.facts, ...change }
     check(textOf(facts), textOf(decodeManifest(encodeManifest(facts))))
