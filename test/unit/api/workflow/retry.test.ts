@@ -179,7 +179,9 @@ test('a retried run gets its signals and updates again in their places, and does
   const workflow = defineWorkflow('w', async (run) => {
     await saga(run, 'a')
     let by = ''
-    run.handle(approve, (name) => void (by = name))
+    run.handle(approve, (name) => {
+      by = name
+    })
     await run.until(() => by !== '')
     await run.sleep(DAY)
     return [by, await run.signal('go'), await step(run, 'charge')]
