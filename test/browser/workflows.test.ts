@@ -345,7 +345,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
   test('a timeline marks the winner of a race, and its cancelled loser', async () => {
     await (await troupe.workflow(auction).start(undefined, { id: 'lamp' })).result()
     await go('run?workflow=auction&id=lamp')
-    await page.getByRole('row', { name: /^step bid cancelled/ }).waitFor()
+    await expect.poll(() => page.getByRole('row', { name: /^step bid cancelled/ }).count()).toBe(1)
     await page
       .getByRole('row', { name: /^race closed won/ })
       .getByRole('link')

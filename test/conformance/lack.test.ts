@@ -10,7 +10,8 @@ const sleep = async (): Promise<void> => {}
 
 /** Returns a driver whose maps have only the methods that every driver must have. */
 function plainDriver(): FacetDriver {
-  const { maps, outcome, status, close } = memoryDriver()
+  const driver = memoryDriver()
+  const { maps } = driver
   const facet = {
     get: maps.get.bind(maps),
     set: maps.set.bind(maps),
@@ -18,7 +19,14 @@ function plainDriver(): FacetDriver {
     scan: maps.scan.bind(maps),
     watch: maps.watch.bind(maps),
   }
-  return { name: 'plain', maps: facet, watches: facet, outcome, status, close }
+  return {
+    name: 'plain',
+    maps: facet,
+    watches: facet,
+    outcome: driver.outcome?.bind(driver),
+    status: driver.status?.bind(driver),
+    close: () => driver.close(),
+  }
 }
 
 test.each([

@@ -49,7 +49,7 @@ test('a damaged backup gives its facts or a coded error, also if its checksums m
     words: at % 3 === 0 ? JSON_WORDS : [],
     parse: (input: Buffer) => check(backupOf(BLOCKS.with(at, input))),
   }))
-  await fuzz(400, { name: 'file', samples: [backupOf(BLOCKS)], parse: check }, ...ofBlocks)
+  expect(await fuzz(400, { name: 'file', samples: [backupOf(BLOCKS)], parse: check }, ...ofBlocks)).toEqual([])
 })
 
 test('a damaged block of entries is written or gives a coded error', async () => {
@@ -61,5 +61,5 @@ test('a damaged block of entries is written or gives a coded error', async () =>
   const maps = { registers: { set: write }, eventualMaps: { load: write }, clock: { wallTime: () => 0 } }
   const loading = { mayExist: true, epoch: { write }, claim: write }
   const parse = (entries: Buffer) => loadEntries(maps as never, { part: 0, entries }, loading as never, {})
-  await fuzz(500, { name: 'entries of a backup', samples, parse })
+  expect(await fuzz(500, { name: 'entries of a backup', samples, parse })).toEqual([])
 })

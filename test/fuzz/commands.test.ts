@@ -1,4 +1,4 @@
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 import { pick } from '../../src/base/random.ts'
 import { hasCommand } from '../../src/native/engine/machine/shard/commands.ts'
 import { Shard } from '../../src/native/engine/machine/shard/shard.ts'
@@ -85,7 +85,7 @@ test('a shard answers each damaged command, and its state then decodes to itself
     if (fault !== undefined) throw new Error(`the state after the command ${culpritOf(first, entries)}: ${fault}`)
     return `${input[0]} ${status}`.replaceAll(/./g, (digit) => 'abcdefghij'[Number.parseInt(digit, 10)] ?? '-')
   }
-  await fuzz(2000, { name: 'commands', samples, parse })
+  expect(await fuzz(2000, { name: 'commands', samples, parse })).toEqual([])
 })
 
 test('a shard answers each damaged log entry and query', async () => {
@@ -103,15 +103,19 @@ test('a shard answers each damaged log entry and query', async () => {
   }
   const blanks = Array.from({ length: 256 }, (_, kind) => Buffer.alloc(17).fill(kind, 0, 1))
   const query = (input: Buffer): unknown => [...next().query(new Uint8Array(input)).subarray(8, 10)]
-  await fuzz(
-    1000,
-    { name: 'entries', samples: varied(logs.flat()), parse: apply },
-    { name: 'queries', samples: [...varied(queries), ...blanks], parse: query },
-  )
+  expect(
+    await fuzz(
+      1000,
+      { name: 'entries', samples: varied(logs.flat()), parse: apply },
+      { name: 'queries', samples: [...varied(queries), ...blanks], parse: query },
+    ),
+  ).toEqual([])
 })
 
 test('a damaged snapshot gives a state or a coded error', async () => {
   const fresh = await shards('snapshots')
   const samples = Array.from({ length: 8 }, () => snapshotOf(fresh()))
-  await fuzz(500, { name: 'snapshots', samples, parse: (input) => new Shard().restore([new Uint8Array(input)]) })
+  expect(
+    await fuzz(500, { name: 'snapshots', samples, parse: (input) => new Shard().restore([new Uint8Array(input)]) }),
+  ).toEqual([])
 })

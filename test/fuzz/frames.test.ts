@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto'
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 import { BufferView, ByteReader } from '../../src/base/binary/bytes.ts'
 import { encodeFrame, FrameReader } from '../../src/base/binary/frame.ts'
 import { decodeHeaders } from '../../src/base/binary/headers.ts'
@@ -150,15 +150,17 @@ const DECODERS = {
 }
 
 test('each part of a frame gives a value or a coded error', async () => {
-  await fuzz(
-    200,
-    ...Object.entries(READERS).map(([name, read]) => ({
-      name,
-      samples: BLANKS,
-      parse: (input: Buffer) => read(new ByteReader(input)),
-    })),
-    ...Object.entries(DECODERS).map(([name, parse]) => ({ name, samples: BLANKS, parse })),
-  )
+  expect(
+    await fuzz(
+      200,
+      ...Object.entries(READERS).map(([name, read]) => ({
+        name,
+        samples: BLANKS,
+        parse: (input: Buffer) => read(new ByteReader(input)),
+      })),
+      ...Object.entries(DECODERS).map(([name, parse]) => ({ name, samples: BLANKS, parse })),
+    ),
+  ).toEqual([])
 })
 
 test.each([
@@ -176,7 +178,7 @@ test.each([
     while (reader.remaining > 0) parts.push(read(reader))
     return parts
   }
-  await fuzz(500, { name, samples: [...BLANKS, ...varied(bodies, 5)], parse })
+  expect(await fuzz(500, { name, samples: [...BLANKS, ...varied(bodies, 5)], parse })).toEqual([])
 })
 
 test('a damaged request about members gives a value or a coded error', async () => {
@@ -186,7 +188,9 @@ test('a damaged request about members gives a value or a coded error', async () 
     { type: 'activate', without: 'n3' },
   ]
   const samples = requests.map((request) => Buffer.from(JSON.stringify(request)))
-  await fuzz(500, { name: 'members', samples, words: JSON_WORDS, parse: (input) => readMemberRequest(input, true) })
+  expect(
+    await fuzz(500, { name: 'members', samples, words: JSON_WORDS, parse: (input) => readMemberRequest(input, true) }),
+  ).toEqual([])
 })
 
 test('a damaged stream gives frames or a coded error', async () => {
@@ -195,7 +199,7 @@ test('a damaged stream gives frames or a coded error', async () => {
     for (let at = 0; at < input.length; at += 7) reader.push(input.subarray(at, at + 7), (frame) => frames.push(frame))
     return frames
   }
-  await fuzz(500, { name: 'stream', samples: [Buffer.concat(BLANKS.map(encodeFrame))], parse })
+  expect(await fuzz(500, { name: 'stream', samples: [Buffer.concat(BLANKS.map(encodeFrame))], parse })).toEqual([])
 })
 
 test('a damaged hello gives the next step of the handshake, or a refusal', async () => {
@@ -212,5 +216,5 @@ test('a damaged hello gives the next step of the handshake, or a refusal', async
     if (step.type === 'refused') throw step.error
     return step
   }
-  await fuzz(500, { name: 'handshake', samples: [hello, ...BLANKS], parse })
+  expect(await fuzz(500, { name: 'handshake', samples: [hello, ...BLANKS], parse })).toEqual([])
 })

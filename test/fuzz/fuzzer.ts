@@ -4,7 +4,6 @@
  */
 
 import { getHeapStatistics } from 'node:v8'
-import { expect } from 'vitest'
 import { hashText } from '../../src/base/binary/hash.ts'
 import { isTroupeError } from '../../src/base/error.ts'
 import { pick, SeededRandom } from '../../src/base/random.ts'
@@ -36,11 +35,14 @@ export function randomFor(name: string): SeededRandom {
   return new SeededRandom(Number(optionOf('seed') ?? 0) * 2 ** 32 + (hashText(name) >>> 0))
 }
 
-/** @param count the inputs for each target in `npm test`. The campaign multiplies it by its size. */
-export async function fuzz(count: number, ...targets: readonly Target[]): Promise<void> {
+/**
+ * Returns the findings.
+ * @param count the inputs for each target in `npm test`. The campaign multiplies it by its size.
+ */
+export async function fuzz(count: number, ...targets: readonly Target[]): Promise<readonly string[]> {
   const findings: string[] = []
   for (const target of targets) findings.push(...(await findingsOf(target, count * sizeOf('fuzz', 1))))
-  expect(findings, `the findings of seed ${optionOf('seed') ?? 0}`).toEqual([])
+  return findings
 }
 
 export async function findingsOf(target: Target, count: number): Promise<readonly string[]> {

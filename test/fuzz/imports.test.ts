@@ -1,4 +1,4 @@
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import { IMPORT_COMMANDS } from '../../src/tool/cli/command/transfer/import-commands.ts'
 import { readRecords } from '../../src/tool/cli/command/transfer/import-source.ts'
@@ -30,5 +30,7 @@ test.each([
     return last
   }
   const samples = texts.map((text) => Buffer.from(text))
-  await fuzz(400, { name, samples, words, parse, isRefusal: (error) => error instanceof UsageError })
+  expect(await fuzz(400, { name, samples, words, parse, isRefusal: (error) => error instanceof UsageError })).toEqual(
+    [],
+  )
 })

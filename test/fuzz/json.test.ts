@@ -1,4 +1,4 @@
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 import { ValueCodec } from '../../src/base/value/codec.ts'
 import { parseOtlpTraces } from '../../src/telemetry/export/otlp-binary.ts'
 import { readOtlpTraces } from '../../src/telemetry/trace/otlp-reader.ts'
@@ -19,7 +19,7 @@ test('JSON of a request gives a coded error, or a value that can be stored and s
       throw new Error(`a stored value does not come back: ${String(error)}`)
     }
   }
-  await fuzz(3000, { name: 'forms', samples, words: JSON_WORDS, parse })
+  expect(await fuzz(3000, { name: 'forms', samples, words: JSON_WORDS, parse })).toEqual([])
 })
 
 test('traces give spans or a coded error, as JSON and as Protobuf', async () => {
@@ -28,14 +28,16 @@ test('traces give spans or a coded error, as JSON and as Protobuf', async () => 
   const span = { traceId: '1'.repeat(32), spanId: '2'.repeat(16), name: 'get', ...times, attributes, events: [{}] }
   const json = JSON.stringify({ resourceSpans: [{ resource: { attributes }, scopeSpans: [{ spans: [span] }] }] })
   const binary = Buffer.from(`0a25122312210a10${'11'.repeat(16)}1208${'22'.repeat(8)}2a03676574`, 'hex')
-  await fuzz(
-    1000,
-    {
-      name: 'traces',
-      samples: [Buffer.from(json)],
-      words: JSON_WORDS,
-      parse: (input) => readOtlpTraces(parseAnyJson(input.toString())),
-    },
-    { name: 'binary traces', samples: [binary], parse: (input) => readOtlpTraces(parseOtlpTraces(input)) },
-  )
+  expect(
+    await fuzz(
+      1000,
+      {
+        name: 'traces',
+        samples: [Buffer.from(json)],
+        words: JSON_WORDS,
+        parse: (input) => readOtlpTraces(parseAnyJson(input.toString())),
+      },
+      { name: 'binary traces', samples: [binary], parse: (input) => readOtlpTraces(parseOtlpTraces(input)) },
+    ),
+  ).toEqual([])
 })

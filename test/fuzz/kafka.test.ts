@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib'
 import { compressionsAlgorithms, Writer } from '@platformatic/kafka'
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 import type { Call } from '../../src/adapter/kafka/protocol/call.ts'
 import * as groups from '../../src/adapter/kafka/protocol/group-calls.ts'
 import { BATCH_HEAD_BYTES, readBatches, writeBatch } from '../../src/adapter/kafka/protocol/record-batch.ts'
@@ -47,7 +47,7 @@ test('a damaged answer of a broker gives a value or a coded error', async () => 
     isRefusal: (error: unknown) => isRefusal(error),
     parse: (input: Buffer) => answered(call, () => Writer.create().append(input)),
   }))
-  await fuzz(100, ...targets)
+  expect(await fuzz(100, ...targets)).toEqual([])
 })
 
 const RECORD = {
@@ -73,9 +73,11 @@ test('a damaged batch gives records or a coded error, also if its length and che
     bytes.writeUInt32BE(crc32c(bytes.subarray(21)), 17)
     return bytes
   }
-  await fuzz(
-    1000,
-    { name: 'batches', samples: [Buffer.concat([BATCH, BATCH])], parse: read },
-    { name: 'records', samples, parse: (input) => read(sealed(input)) },
-  )
+  expect(
+    await fuzz(
+      1000,
+      { name: 'batches', samples: [Buffer.concat([BATCH, BATCH])], parse: read },
+      { name: 'records', samples, parse: (input) => read(sealed(input)) },
+    ),
+  ).toEqual([])
 })

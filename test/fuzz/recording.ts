@@ -1,6 +1,6 @@
 /** Records the bytes of a simulated cluster, as samples for the fuzzers. */
 
-import { expect } from 'vitest'
+import assert from 'node:assert/strict'
 import { lazy } from '../../src/base/lazy.ts'
 import { pick } from '../../src/base/random.ts'
 import { Shard } from '../../src/native/engine/machine/shard/shard.ts'
@@ -29,9 +29,8 @@ export const recording: () => Promise<Recording> = lazy(async () => {
   try {
     for (const workload of workloads) {
       const seed = Number(optionOf('seed') ?? 1)
-      expect(
-        (await simulateWorkload({ workload, seed, nodes: 3, shards: 1, faults: [], duration: '5s' })).failure,
-      ).toBeUndefined()
+      const { failure } = await simulateWorkload({ workload, seed, nodes: 3, shards: 1, faults: [], duration: '5s' })
+      assert.equal(failure, undefined)
     }
   } finally {
     for (const stop of stops) stop()

@@ -45,10 +45,10 @@ const NUMBERS = [
   1e300,
 ]
 const TEXTS = [
-  ...['', '\0', '\ud800', '__proto__', 'toString', '*', '/', 'troupe/a', '0.0', '1-1', '9'.repeat(19), '99999d'],
-  ...[255, 256, 1024, 4090, 4096, 4097, 70_000].flatMap((length) => ['x'.repeat(length), 'ü'.repeat(length >> 1)]),
-  ...[`${'1,'.repeat(2100)}1 * * * *`, '99999999999 weeks', '0000-01-01', '9999-12-31'],
-]
+  ['', '\0', '\ud800', '__proto__', 'toString', '*', '/', 'troupe/a', '0.0', '1-1', '9'.repeat(19), '99999d'],
+  [255, 256, 1024, 4090, 4096, 4097, 70_000].flatMap((length) => ['x'.repeat(length), 'ü'.repeat(length >> 1)]),
+  [`${'1,'.repeat(2100)}1 * * * *`, '99999999999 weeks', '0000-01-01', '9999-12-31'],
+].flat()
 const ODD: readonly unknown[] = [...NUMBERS, ...TEXTS, null, true, [], [null], {}, { toString: 1 }, { a: '\0' }]
 const USUAL: Readonly<Record<string, readonly unknown[]>> = {
   time: [{ cron: '* * * * *' }, { every: 1000 }, { every: 'week', on: 'friday', at: '09:00' }, { at: 4e12 }],

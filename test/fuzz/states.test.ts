@@ -96,7 +96,7 @@ function runOnSources(): void {
   const words = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'core', '--pool=threads', 'test/fuzz/states']
   const cwd = fileURLToPath(new URL('../../', import.meta.url))
   const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd, encoding: 'utf8', timeout: 500_000 })
-  expect(status, stdout + stderr).toBe(0)
+  if (status !== 0) throw new Error(stdout + stderr)
 }
 
 test('each state that a simulation encodes decodes to itself', { tags: 'long' }, async () => {
@@ -117,5 +117,6 @@ test('each state that a simulation encodes decodes to itself', { tags: 'long' },
   for (const workload of workloads) await simulateWorkload({ workload, seed, nodes: 3, duration: '6s' })
   await simulate({ seed, consensus: 'paxos', nodes: 3, duration: '4s' })
   expect([...findings.values()]).toEqual([])
-  if (!IS_CAMPAIGN) expect(FORMATS.map(([, encoder]) => encoder).filter((encoder) => !seen.has(encoder))).toEqual([])
+  const needed = IS_CAMPAIGN ? [] : FORMATS.map(([, encoder]) => encoder)
+  expect(needed.filter((encoder) => !seen.has(encoder))).toEqual([])
 })

@@ -1,7 +1,7 @@
 /** A platform kills replicas two seconds after its signal, and each of them runs for only a quarter of the time. */
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { defineMap } from '../../src/api/data/map/map.ts'
+import { defineMap, type MapDefinition } from '../../src/api/data/map/map.ts'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { Fleet } from '../workload/fleet.ts'
@@ -12,7 +12,7 @@ const MAPS = [
   defineMap<string>('flags', { consensus: 'paxos' }),
   defineMap<string>('users'),
   defineMap<string>('notes', { consistency: 'eventual', merge: 'last-writer-wins' }),
-] as const
+] as MapDefinition<string, string>[]
 const KEYS = Array.from({ length: 600 }, (_, at) => `key-${at}`)
 const KILL_MS = 2000
 
@@ -42,8 +42,8 @@ async function begin(seed: number) {
       await scene.pass(100)
       await untilReady(nodes)
     },
-    /** Signals the nodes with these numbers in this order, kills them, and checks that the others have lost nothing. */
-    remove: async (...numbers: number[]): Promise<void> => {
+    /** Signals the nodes with these numbers in this order, and kills them. Returns the keys that the others lack. */
+    remove: async (...numbers: number[]): Promise<string[]> => {
       const nodes = numbers.map((number) => `n${number}` as NodeId)
       const ends = cluster.nodes.map((node) => throttle(cluster, node, scene.random))
       const before = scene.events.length
@@ -59,11 +59,13 @@ async function begin(seed: number) {
       for (const end of ends) end()
       await untilReady(cluster.nodes)
       const { troupe } = scene.application()
+      const lost: string[] = []
       for (const map of MAPS) {
         const found = await scene.settled(Promise.all(KEYS.map((key) => troupe.map(map).get(key))))
-        expect(found.map((entry) => entry?.value)).toEqual(KEYS)
+        lost.push(...KEYS.filter((key, at) => found[at]?.value !== key).map((key) => `${map.name}/${key}`))
       }
       expect(Math.max(0, ...copied)).toBeLessThan(KEYS.length / 4)
+      return lost
     },
   }
 }
@@ -82,15 +84,15 @@ test.each(STOPS.map((stop, at) => ({ ...stop, seed: at + 1 })))(
   async ({ added, stopped, seed }) => {
     const { grow, remove } = await begin(seed)
     await grow(added)
-    await remove(...stopped)
+    expect(await remove(...stopped)).toEqual([])
   },
 )
 
 test('a replica that has replaced one other has all registers, so it can be the last one', async () => {
   const { grow, remove } = await begin(1)
   await grow(1)
-  await remove(1)
-  await remove(2, 3)
+  expect(await remove(1)).toEqual([])
+  expect(await remove(2, 3)).toEqual([])
 })
 
 test('ready replicas keep their registers while they stall', async () => {
@@ -101,7 +103,7 @@ test('ready replicas keep their registers while they stall', async () => {
   await scene.pass(4000)
   for (const computer of stalled) computer.resume()
   await scene.pass(2000)
-  await remove(1, 2, 3)
+  expect(await remove(1, 2, 3)).toEqual([])
 })
 
 test('a stand-by syncs its log once for several writes, also if the leader is not busy', async () => {

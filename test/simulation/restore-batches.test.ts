@@ -34,7 +34,7 @@ test('a restoration that has loaded only some keys of a batch continues, and cou
   await scene.settled(Promise.all(KEYS.map((key) => likes.change(key, (count) => count.add(1)))))
   await scene.pass(1000)
   const backup = await backUp(scene)
-  const { load } = NativeEventualMaps.prototype
+  const load = Reflect.get(NativeEventualMaps.prototype, 'load')
   let calls = 0
   const failing = vi.spyOn(NativeEventualMaps.prototype, 'load').mockImplementation(function (
     this: NativeEventualMaps,

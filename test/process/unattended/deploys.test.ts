@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { defineMap } from '../../../src/api/data/map/map.ts'
+import { defineMap, type MapDefinition } from '../../../src/api/data/map/map.ts'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { open } from '../../../src/platform/open.ts'
@@ -29,7 +29,7 @@ const MAPS = [
   defineMap<string>('ranged', { sharding: 'range' }),
   defineMap<string>('registers', { consensus: 'paxos' }),
   defineMap<string>('eventual', { consistency: 'eventual', merge: 'last-writer-wins' }),
-] as const
+] as MapDefinition<string, string>[]
 const SLOW = { timeout: 120_000 }
 const SETTINGS = { SESSION_SECRET: 'a secret that is only for testing the shop', TROUPE_ROLES: 'automatic' }
 const RULES = { mountsDisks: false, killsAfterMs: 5000 }

@@ -2,12 +2,13 @@
 
 import type { HeapEntry } from '../../../base/collection/heap.ts'
 import type { Duration } from '../../../base/duration.ts'
+import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { findCallers, withCallers } from '../../../call/caller-stack.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
 import type { UndoContext, WorkflowDefinition } from '../definition/workflow.ts'
 import type { LabelChange } from '../history/labels.ts'
-import { type CallKind, callKey, type HistoryRecord } from '../history/record.ts'
+import { type CallKind, callKey, callTitle, type HistoryRecord } from '../history/record.ts'
 import type { Scope } from './scope.ts'
 
 export const DEFAULT_ATTEMPTS = 3
@@ -148,3 +149,9 @@ export class Call {
 }
 
 function ignore(): void {}
+
+/** The end of a call that is stopped. `attempts` counts those that have begun, and lets the history say "cancelled". */
+export function givenUp({ key }: Call, attempts = 0, cause?: unknown): TroupeError {
+  const message = `${callTitle(key)} was given up, because it is cancelled or its run is being undone`
+  return new TroupeError('CANCELLED', message, { details: { attempts }, cause })
+}

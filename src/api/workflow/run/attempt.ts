@@ -19,10 +19,10 @@ import { transactWith } from '../../message/transaction.ts'
 import type { Transaction, TransactionParts } from '../../message/transaction-run.ts'
 import { GRACE_MS, KEPT_ATTEMPTS, RUN_VALUE_LIMIT_BYTES, STEP_EFFECTS_LIMIT } from '../definition/limits.ts'
 import type { UndoContext } from '../definition/workflow.ts'
+import type { Head } from '../history/head.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
 import { derived, hasCode } from '../history/values.ts'
-import type { Call, Work } from '../replay/call.ts'
-import { type ChildPorts, givenUp } from './children.ts'
+import { type Call, givenUp, type Work } from '../replay/call.ts'
 import { Output, type OutputPorts } from './output.ts'
 import { OwnCommit, type OwnCommitPorts } from './own-commit.ts'
 
@@ -30,7 +30,8 @@ const FULL_PAUSE_MS: Millis = 500
 /** An attempt fails when its function has lost so many conflicts, and so much time in them. Each counts as `leastMs` or more. */
 const LOST = { runs: 3, ms: 10_000, leastMs: 100 } as const
 
-export interface AttemptPorts extends OutputPorts, OwnCommitPorts, Pick<ChildPorts, 'labels'> {
+export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
+  labels(): Head['labels']
   readonly parts: TransactionParts &
     Pick<MessageParts, 'around' | 'activity'> & { readonly engineClock: Clock; readonly closed: AbortSignal }
   readonly run: { readonly name: string; readonly id: string }

@@ -1,6 +1,5 @@
 /** Serves the calls of a run that concern other runs: starts and stops children, and sends signals. */
 
-import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { GRACE_MS, STARTED_KEEP_MS } from '../definition/limits.ts'
@@ -9,7 +8,7 @@ import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded, NONE, type Parent } from '../history/head.ts'
 import { type LabelChange, relabelled } from '../history/labels.ts'
 import type { Start } from '../history/mail.ts'
-import { callTitle, type NewRecord, RULES_0_6 } from '../history/record.ts'
+import { type NewRecord, RULES_0_6 } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { derived } from '../history/values.ts'
 import type { Call, ChildStart, Message } from '../replay/call.ts'
@@ -138,10 +137,4 @@ export class Children {
     const isAwaited = Boolean(head?.version) && path.some(({ isLoser }) => isLoser) && path.at(-1)?.own === undefined
     if (isOfOther || (isOverdue && isHalted && !isAwaited)) await this.#ports.giveUp(call)
   }
-}
-
-/** The end of a call that is stopped. `attempts` counts those that have begun, and lets the history say "cancelled". */
-export function givenUp({ key }: Call, attempts = 0, cause?: unknown): TroupeError {
-  const message = `${callTitle(key)} was given up, because it is cancelled or its run is being undone`
-  return new TroupeError('CANCELLED', message, { details: { attempts }, cause })
 }

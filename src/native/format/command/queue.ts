@@ -612,11 +612,13 @@ export interface OverviewAnswer extends StatsAnswer {
 /** Decodes the answer to `overview`: `[count u32]`, then `[queue text, full u8, stats]`. */
 export function decodeOverview(answer: Uint8Array): readonly OverviewAnswer[] {
   const reader = answerReader(answer)
-  return reader.list(reader.u32(), () => {
-    const name = reader.text(KEY_LIMIT_BYTES)
-    const isFull = reader.u8() === 1
-    return { name, isFull, ...readStats(reader) }
-  }).map((stats) => withHolds(stats, reader))
+  return reader
+    .list(reader.u32(), () => {
+      const name = reader.text(KEY_LIMIT_BYTES)
+      const isFull = reader.u8() === 1
+      return { name, isFull, ...readStats(reader) }
+    })
+    .map((stats) => withHolds(stats, reader))
 }
 
 function withHolds<Stats extends StatsAnswer>(stats: Stats, reader: ByteReader): Stats {

@@ -189,7 +189,7 @@ describe('a stored input', () => {
   const echo = (input: z.ZodType) =>
     defineWorkflow(
       'w',
-      async (run, given) => {
+      async (run: WorkflowRun, given) => {
         await run.signal('go')
         await run.signal('end')
         return given

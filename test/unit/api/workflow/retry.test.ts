@@ -52,7 +52,7 @@ async function failed(code: (run: WorkflowRun) => Promise<unknown>, options = {}
   const workflow = defineWorkflow('w', code, options)
   troupe = stage.open(workflow)
   const run = await stage.start(troupe, workflow)
-  await expect(stage.result(run)).rejects.toThrow()
+  await expect(stage.result(run)).rejects.toBeInstanceOf(Error)
   stage.done.length = 0
   return run
 }
@@ -266,7 +266,7 @@ testSeeds(
       await retry()
       await expect(stage.result(run), `seed ${seed}`).resolves.toBeDefined()
       const expected = items.flatMap((item) => plan.map((_, at) => item + at))
-      expect([...effects.values()].filter(Boolean).sort(), `seed ${seed}`).toEqual(expected)
+      expect([...effects.values()].filter(Boolean).map(String).sort(), `seed ${seed}`).toEqual(expected)
     }
   },
 )
@@ -379,7 +379,7 @@ test('a step that waits for its next attempt tries now, once, with its key', asy
 test('a retry whose answer is lost counts, and two retries at once repeat the step once', async () => {
   const run = await failed((run) => step(run, 'charge').then(() => run.signal('go')))
   stage.afterCommit('a', () => Promise.reject(lost()))
-  expect((await Promise.all([retry(), retry()])).sort()).toEqual([0, 1])
+  expect((await Promise.all([retry(), retry()])).sort((one, other) => one - other)).toEqual([0, 1])
   expect([await statesOf(run), stage.done]).toEqual([['waiting'], ['charge']])
 })
 

@@ -119,6 +119,6 @@ test.each([
 
 test('the warning about dropped content ends its path before a key of the data', () => {
   const warn = vi.fn<(message: string) => void>()
-  new LossCheck(warn).stringify({ users: { [PRIVATE]: new Set([1]) } }, true)
+  new LossCheck(warn).stringify({ users: { [PRIVATE]: new Set([1]) } }, 1000, true)
   expect(warn.mock.calls).toEqual([[expect.stringMatching(/^value\.users\.…, of class Set/)]])
 })

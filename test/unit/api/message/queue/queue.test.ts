@@ -42,8 +42,9 @@ describe('sending', () => {
 
   test('sending on a driver without queues fails with UNSUPPORTED', async () => {
     const { driver } = openWorld()
-    const { maps, close } = driver
-    const send = openWith({ name: 'plain', maps, close }).queue(texts).send('a')
+    const send = openWith({ name: 'plain', maps: driver.maps, close: () => driver.close() })
+      .queue(texts)
+      .send('a')
     await expect(send).rejects.toMatchObject({ code: 'UNSUPPORTED', details: { driver: 'plain', facet: 'queues' } })
   })
 
