@@ -24,7 +24,8 @@ import {
   recordOf,
   recordsOf,
 } from '../history/record.ts'
-import { FORKING_MS } from '../history/store.ts'
+import { FORKING_MS, type RunStore } from '../history/store.ts'
+import type { RunValues } from '../history/values.ts'
 import { LargeValues } from '../large/values.ts'
 import type { Commander } from './commander.ts'
 import { readRun } from './inspect.ts'
@@ -41,11 +42,11 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
   const { store } = commander
   const { id } = wanted
   const { head: origin, records } = await readRun(store, wanted.origin, options)
-  const copied = copiedOf(records, wanted, store.nameOf(wanted.origin))
+  const copied = copiedOf(records, wanted, store)
   const taken = (): TroupeError =>
     new TroupeError('CONFLICT', `${store.nameOf(id)} exists: choose another id for the fork`)
   if ((await store.readHead(id, options)).head !== undefined) throw taken()
-  const labels = relabelled(origin.labels, wanted.labels)
+  const labels = relabelled(origin.labels, wanted.labels, recordsOf(records, 'start')[0]?.inherited)
   const fresh = newHead(Math.floor(await store.time(id, options)), randomId(store.parts.random))
   const marks = [
     { type: 'rules', version: recordsOf(records, 'rules')[0]?.version ?? unnamedRulesOf(records) },
@@ -92,16 +93,16 @@ function mayBeGone(name: string, id: string): TroupeError {
   return new TroupeError('OUTCOME_UNKNOWN', message, { details: { operationId: UNKNOWABLE_OPERATION, id } })
 }
 
-/** Returns the steps that the run has undone after `end`. Of the steps with one name, the latest are undone first. */
-export function undoneOf(records: readonly HistoryRecord[], end: number): HistoryRecord<'done'>[] {
+/** Returns the steps that the run has undone after `end`. An `undo` of 0.5.0 counts for the latest step with its name. */
+export function undoneOf(records: readonly HistoryRecord[], end: number, values: RunValues): HistoryRecord<'done'>[] {
   const undos = new Map<string, number[]>()
   const steps: HistoryRecord<'done'>[] = []
   for (const [at, record] of [...records.entries()].reverse()) {
     if (record.type !== 'done') continue
     const { kind, name } = parseCall(record.call)
-    const later = undos.get(name) ?? []
-    undos.set(name, later)
-    if (kind === 'undo') later.push(at)
+    const step = kind === 'undo' && record.value.length > 0 ? String(values.decode(record.value)) : name
+    const later = undos.get(record.call) ?? undos.get(step) ?? []
+    if (kind === 'undo') undos.set(step, [...later, at])
     else if (kind === 'step' && (later.pop() ?? 0) > end) steps.push(record)
   }
   return steps.reverse()
@@ -114,8 +115,8 @@ export function copyOf(record: HistoryRecord): HistoryRecord | [] {
 }
 
 /** The fork gets the results and signals before the step. It makes the unfinished steps again, from their first attempt. */
-function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name: string): readonly HistoryRecord[] {
-  const key = callKey('step', count, from)
+function copiedOf(records: readonly HistoryRecord[], { origin, from, count }: Fork, store: RunStore): HistoryRecord[] {
+  const [name, key] = [store.nameOf(origin), callKey('step', count, from)]
   const end = records.findIndex((record) => isOutcome(record) && record.call === key)
   if (end < 0) {
     const calls = records.filter(isOutcome).map(({ call }) => parseCall(call))
@@ -126,7 +127,7 @@ function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name
   const before = records.slice(0, end)
   if (before.some(({ type }) => type === 'cancel'))
     throw invalidArgument(`${name} was cancelled before step '${from}': fork from an earlier step`)
-  const undone = undoneOf(records, end).find((step) => before.includes(step))?.call
+  const undone = undoneOf(records, end, store.values).find((step) => before.includes(step))?.call
   if (undone !== undefined)
     throw invalidArgument(
       `${name} has undone ${callTitle(undone)}, which a fork would count as done: fork from that step`,

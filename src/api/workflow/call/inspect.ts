@@ -55,6 +55,7 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
   const detailsOf = (record: HistoryRecord): object | false => {
     switch (record.type) {
       case 'done':
+        if (record.call.startsWith('undo ')) return callOf(record)
         return { ...callOf(record), valueBytes: record.large?.bytes, ...content(record.value) }
       case 'retry':
         return { ...callOf(record), ...content(record.error, true) }

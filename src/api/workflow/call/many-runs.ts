@@ -20,7 +20,7 @@ import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
 import { WorkflowHandle } from './handle.ts'
 import { checkEngine, checkedSearch, hasLabels, type Search, scanRuns, workflowNames } from './list.ts'
-import { retryRun } from './retry.ts'
+import { isAdopted, retryRun } from './retry.ts'
 
 export type RunAction = 'cancel' | 'kill' | 'resume' | 'delete'
 export type Action = RunAction | 'retry'
@@ -122,7 +122,9 @@ export class ManyRuns {
     const { parent, state } = head
     if (parent !== undefined && this.#action !== 'resume' && this.#seen.get(keyOf(parent)) !== true)
       await this.#order(parent, states, parent.nonce)
-    if (state === 'failed' && parent !== undefined && this.#seen.has(keyOf(parent))) return
+    const isChild = state === 'failed' && parent !== undefined
+    if (isChild && this.#seen.has(keyOf(parent))) return
+    if (isChild && (await isAdopted(this.#commanderOf(parent.workflow), parent, this.#call))) return
     if (!(await this.#change(run, head)) || this.#seen.get(key) === true) return
     this.#seen.set(key, true)
     this.#changed++

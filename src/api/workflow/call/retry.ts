@@ -5,7 +5,7 @@ import { randomId } from '../../../base/random.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { rowOf, writeRow } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
-import { type Head, NONE } from '../history/head.ts'
+import { type Head, hasEnded, NONE, type Parent } from '../history/head.ts'
 import { isCounted, RunHistory } from '../history/history.ts'
 import type { Start } from '../history/mail.ts'
 import { type HistoryRecord, largeOf, type NewRecord, recordOf, recordsOf } from '../history/record.ts'
@@ -31,6 +31,13 @@ export async function retryChild(commander: Commander, id: string, start: Start)
     await reopen(commander, { id, head, start }, {})
 }
 
+/** Whether the parent of a failed child has been retried, and is under way. */
+export async function isAdopted({ store }: Commander, parent: Parent, options: CallOptions): Promise<boolean> {
+  const { head } = await store.readHead(parent.id, options)
+  if (head === undefined || head.nonce === parent.nonce || hasEnded(head)) return false
+  return recordsOf(await store.readRecords(parent.id, head, options), 'adopt').some(({ call }) => call === parent.call)
+}
+
 function hurry(draft: Draft): boolean {
   const { head, history, now, id } = draft
   if (head?.state !== 'waiting' && head?.state !== 'running') return false
@@ -49,13 +56,14 @@ async function reopen(commander: Commander, { id, head, start }: Ended, options:
   for (const record of await store.readRecords(id, head, options)) history.add(record)
   const [now, nonce] = [Math.floor(await store.time(id, options)), randomId(store.parts.random)]
   const { records, saved, stopped, undone } = rewind(history, now, store.values)
-  const debts = await Promise.all(stopped.map(({ call }) => store.readHead(debtOf(id, head, call).id, options)))
+  const { id: former = head.nonce, at: since = head.startedAt } = history.retried ?? {}
+  const debts = await Promise.all(stopped.map(({ call }) => store.readHead(debtOf(id, former, call), options)))
   // The start of a child has another nonce if its parent has undone a step. The input may then differ too.
   const [first] = recordsOf(records, 'start')
   const isNew = start !== undefined && start.nonce !== first?.firstNonce
-  if (isNew && first !== undefined && fingerprintOf(first.value) === head.inputHash)
-    records[0] = { ...first, value: start.input, firstNonce: start.nonce ?? 0 }
-  const { id: former = head.nonce, at: since = head.startedAt } = history.retried ?? {}
+  const hasNewInput = isNew && first !== undefined && fingerprintOf(first.value) === head.inputHash
+  if (hasNewInput) records[0] = { ...first, value: start.input, firstNonce: start.nonce ?? 0 }
+  const inputHash = hasNewInput ? fingerprintOf(start.input) : head.inputHash
   const source = undone.length > 0 || isNew || debts.some((debt) => debt.head) ? derived(former, 'retry') : former
   // Undone steps need their places only before other records, so those at the end may run side by side.
   const ordered = saved.slice(0, saved.findLastIndex(({ type }) => type !== 'undone') + 1)
@@ -70,7 +78,7 @@ async function reopen(commander: Commander, { id, head, start }: Ended, options:
   const fresh = { nonce, pages, stream, timeout: head.timeout && head.timeout + now - since, unread: NONE }
   const plan = (draft: Draft): boolean => {
     if (draft.head?.nonce !== head.nonce || draft.now - now > FORKING_MS / 2) return draft.head?.nonce === nonce
-    draft.begin({ ...head, ...fresh, state: 'queued', tail: NO_BYTES, error: NO_BYTES })
+    draft.begin({ ...head, ...fresh, inputHash, state: 'queued', tail: NO_BYTES, error: NO_BYTES })
     draft.change({ parent: start?.parent ?? head.parent, steps: records.filter(isCounted).length })
     draft.post(id, { type: 'wake', alarm: 0 })
     return true

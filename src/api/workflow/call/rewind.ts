@@ -4,7 +4,7 @@ import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { failureRecord } from '../../message/failure-record.ts'
 import { isCounted, type RunHistory, seenAt } from '../history/history.ts'
-import { type HistoryRecord, isInput, parseCall, RULES_0_6, recordsOf } from '../history/record.ts'
+import { type HistoryRecord, isInput, parseCall, RULES_0_6, recordsOf, WAIT } from '../history/record.ts'
 import { hasCode, type RunValues } from '../history/values.ts'
 import { copyOf, undoneOf } from './fork.ts'
 
@@ -12,7 +12,6 @@ type Ended = HistoryRecord<'done' | 'failed'>
 type Rewound = Record<'records' | 'saved', HistoryRecord[]> & Record<'stopped' | 'undone', Ended[]>
 /** The records that stay in their places, beside those that a fork copies. */
 const STAYING: ReadonlySet<string> = new Set(['seen', 'taken', 'fork', 'resume', 'retried'])
-const WAIT = /^(sleep|signal|until) /
 const OF_START: ReadonlySet<string> = new Set(['ask', 'spawn', 'sent', 'retry', 'done', 'failed'])
 
 /** `records` are those before that point. `saved` are the later ones that still count: see `RunHistory.saved`. */
@@ -24,10 +23,13 @@ export function rewind(history: RunHistory, now: WallMillis, values: RunValues):
   const stop = all.findIndex(({ type }) => type === 'cancel' || type === 'end')
   // The undoing has begun after the first of these failures, or else after the last other call.
   const end = Math.min(stop, all.indexOf(failures[0] ?? ends.at(-1) ?? (all[stop] as Ended)))
-  const undone: Ended[] = undoneOf(all, end)
+  const undone: Ended[] = undoneOf(all, end, values)
   const failedAt = Math.min(stop, ...failures.map((record) => startOf(all, record)))
   const earliest = Math.min(failedAt, ...undone.map((record) => all.indexOf(record)))
   const cut = Math.max(earliest, all.findLastIndex(({ type }) => type === 'fork') + 1)
+  // A wait stays if a step has followed it. Otherwise another branch could take the result of that step.
+  const late = ends.filter((each) => !WAIT.test(each.call) && all.includes(each, failedAt))
+  const repeatsAt = Math.max(failedAt, ...late.map((each) => startOf(all, each)))
   const saved = all.flatMap((record, at): HistoryRecord | [] => {
     if (at < cut || !(isInput(record) || isCounted(record) || record.type === 'resume')) return []
     if (record.type !== 'done' && record.type !== 'failed') return record
@@ -35,7 +37,7 @@ export function rewind(history: RunHistory, now: WallMillis, values: RunValues):
     // A signal that was on its way has arrived, although the run has given its call up.
     if (stopped.includes(record) && history.has({ type: 'sent', call: record.call }))
       return { ...record, type: 'done', value: NO_BYTES }
-    const isVoid = parseCall(record.call).kind === 'undo' ? at > end : WAIT.test(record.call) && at >= failedAt
+    const isVoid = parseCall(record.call).kind === 'undo' ? at > end : WAIT.test(record.call) && at >= repeatsAt
     return isVoid || failures.includes(record) || stopped.includes(record) ? [] : record
   })
   const before = all.slice(0, cut).flatMap((record) => (STAYING.has(record.type) ? record : copyOf(record)))

@@ -71,7 +71,7 @@ function start(command: Start, draft: Draft, store: RunStore): boolean {
     const fresh = newHead(draft.now, command.nonce ?? randomId(store.parts.random))
     const labels = relabelled(NONE, command.labels ?? NONE)
     draft.begin(Object.assign(fresh, { inputHash: fingerprintOf(input), givenHash, parent, trace, keep, labels }))
-    draft.add({ type: 'start', value: input, firstNonce: command.nonce ?? 0 })
+    draft.add({ type: 'start', value: input, firstNonce: command.nonce ?? 0, inherited: command.inherited })
   }
   if (command.signal !== undefined) return signal(command.signal, draft, store)
   const isOwnParent = parent !== undefined && head?.parent?.nonce === parent.nonce && head.parent.call === parent.call

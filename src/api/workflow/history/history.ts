@@ -12,6 +12,7 @@ import {
   type Note,
   type RecordKey,
   type RecordType,
+  WAIT,
 } from './record.ts'
 
 /** The name of the ticket with which a run begins. That of a step has the key of its call. */
@@ -100,7 +101,9 @@ export class RunHistory {
     if (type === 'failed') this.earliest = Math.max(this.earliest, seenAt(record))
     if (type === 'retried') [this.retried, this.saved] = [record, new Map()]
     else if (type === 'saved') for (const each of readRecords(record.record)) this.saved?.set(savedKey(each), each)
-    else this.saved?.delete(savedKey(record))
+    else if (this.saved?.delete(savedKey(record)) === false && type === 'done' && /^(step|child) /.test(record.call))
+      // A failed step runs when the code asks for no saved record. So the waits that are left have followed its failure.
+      for (const [key, each] of this.saved) if (isOutcome(each) && WAIT.test(key)) this.saved.delete(key)
     if (type === 'recovered') this.#recoveredAt = [...this.#recoveredAt, record.at]
     else if (type === 'resume' || type === 'cancel' || isOutcome(record)) this.#recoveredAt = NONE
     if (type === 'retry' || type === 'beat' || type === 'wrote') this.#replace(record)

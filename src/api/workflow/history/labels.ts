@@ -31,13 +31,15 @@ export function checkedLabels(labels: Readonly<Record<string, string | undefined
   return changes
 }
 
-/** Returns the same array if nothing changes. */
-export function relabelled(labels: readonly Label[], changes: Iterable<LabelChange>): readonly Label[] {
+/** Returns the same array if nothing changes. The latest of the `inherited` labels make room for the others. */
+export function relabelled(labels: readonly Label[], changes: Iterable<LabelChange>, inherited = ''): readonly Label[] {
   let next = labels
   for (const [name, value] of changes) {
     if (next.find((label) => label.name === name)?.value === value) continue
     next = next.filter((label) => label.name !== name).concat(value === undefined ? [] : { name, value, salt: 0 })
   }
+  for (const name of inherited.split('=').reverse())
+    if (next.length > RUN_LABELS_LIMIT && !new Map(changes).has(name)) next = next.filter((own) => own.name !== name)
   checkCount(next.length)
   return next
 }

@@ -60,6 +60,8 @@ export type Command =
       /** See `Head.givenHash`. */
       readonly givenHash?: number | undefined
       readonly labels?: readonly LabelChange[] | undefined
+      /** The names of the labels that come from the parent, joined by `=`. */
+      readonly inherited?: string
       /** Whether a fork asks for a child of its origin, whose input may differ. */
       readonly isAdopted?: boolean
       /** Set if the run has ended, and `parent` waits for its result. The command then has no input. */

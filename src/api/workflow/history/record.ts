@@ -35,6 +35,8 @@ export interface Reference extends LargeValue {
   readonly nonce: number
 }
 
+/** Matches the keys of waits. */
+export const WAIT: RegExp = /^(sleep|signal|until) /
 /** Marks a run whose input does not pass through the schema again. */
 export const KEPT_INPUT = { type: 'mark', call: 'input' } as const
 const INERT: ReadonlySet<RecordType> = new Set(['wait', 'answer', 'took', 'rules', 'race', 'offer', 'mark'])
@@ -44,7 +46,7 @@ const REFERENCE = 'r'
 /** The fields of each type of record. Values and errors are encoded. */
 interface Fields {
   /** `firstNonce` is the nonce of the message or fork that has started the run, and may come again. Otherwise it is 0. */
-  start: { value: Uint8Array; firstNonce?: number }
+  start: { value: Uint8Array; firstNonce?: number; inherited?: string | undefined }
   rules: { version: number }
   /** With `large`, the value is empty. */
   done: Outcome & { value: Uint8Array; large?: LargeValue | undefined }

@@ -360,7 +360,6 @@ function workOf<Result>(run: Work['run'], options: StepOptions<Result>, rules: R
     heartbeatTimeout: heartbeatTimeoutMs,
     undo,
     isUncancellable: uncancellable,
-    effect: '',
   }
 }
 

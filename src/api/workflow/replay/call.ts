@@ -23,9 +23,8 @@ export interface Work {
   readonly heartbeatTimeout: Millis
   readonly undo: ((result: never, context: UndoContext) => unknown) | undefined
   readonly isUncancellable: boolean
-  /** Names the effect in the idempotency key. */
-  readonly effect: string
-  /** The `Call.source` of the step that an `undo` reverses. */
+  /** The key and the `Call.source` of the step that an `undo` reverses. That key is the result of the `undo`. */
+  readonly undoes?: string
   readonly source?: number
   /** Why an `undo` runs. */
   readonly cause?: unknown

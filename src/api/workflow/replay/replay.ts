@@ -726,7 +726,8 @@ export class Replay implements Calls {
     call.mayHaveBegun = false
     call.isExpired = call.isWait
     if (type === 'retry' || (type === 'failed' && call.kind === 'undo')) this.trouble = record
-    else if (this.trouble?.call === call.key || call.kind === 'undo') this.trouble = undefined
+    else if (this.trouble?.call === call.key || call.kind === 'undo')
+      this.trouble = [...this.open.keys()].flatMap((key) => this.#ports.history.latest('retry', key) ?? []).at(-1)
     if (type === 'retry') call.spared = this.values.sparedOf(record.error)
     if (type === 'retry') Object.assign(call, { attempts: record.attempt, until: record.nextAt, isBusy: false })
     else if (type === 'failed')

@@ -112,7 +112,7 @@ export class Undoing {
       maxAttempts: Math.max(work.maxAttempts, DEFAULT_ATTEMPTS),
       heartbeatTimeout: Number.POSITIVE_INFINITY,
       undo: undefined,
-      effect: `undo ${call.key}`,
+      undoes: call.key,
       source: call.source,
       cause: this.#ports.errorOf(cause),
     }

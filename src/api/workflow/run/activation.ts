@@ -109,7 +109,7 @@ export function renew(draft: Draft, { input, signals, version, nonce }: Renewal,
   const carried = [...watchersOf(draft), ...signals, ...repeatable(history, draft.now, values)]
   const fresh = { nonce, seed: nonce, pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES, notes: NONE }
   draft.begin({ ...head, ...fresh, version, state: 'running' })
-  draft.add({ type: 'start', value: input, firstNonce: history.firstNonce })
+  draft.add({ ...history.find({ type: 'start' }), type: 'start', value: input, at: draft.now })
   draft.add({ type: 'rules', version: version > head.version ? RULES_VERSION : history.rules })
   if (place !== undefined) for (const type of ['ask', 'permit'] as const) draft.add({ ...place, type, at: draft.now })
   for (const record of carried) draft.add(record)

@@ -105,8 +105,9 @@ export class StepAttempt {
   }
 
   get idempotencyKey(): string {
-    const { source = this.call.source, effect } = this.#work
-    return `${this.#ports.run.name}/${source.toString(36)}/${derived(effect || this.call.key).toString(36)}`
+    const { source = this.call.source, undoes } = this.#work
+    const effect = derived(undoes === undefined ? this.call.key : `undo ${undoes}`)
+    return `${this.#ports.run.name}/${source.toString(36)}/${effect.toString(36)}`
   }
 
   get checkpoint(): unknown {
@@ -328,9 +329,8 @@ export class StepAttempt {
   }
 
   #encode(result: unknown, limit: number): Uint8Array {
-    const { kind, key } = this.call
     try {
-      return kind === 'undo' ? NO_BYTES : this.#ports.values.encode(result, `the result of ${callTitle(key)}`, limit)
+      return this.#ports.values.encode(this.#work.undoes ?? result, `the result of ${callTitle(this.call.key)}`, limit)
     } catch (error) {
       // Another attempt would repeat work that is done, and return the same.
       this.#isFinal = true

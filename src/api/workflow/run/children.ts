@@ -97,11 +97,11 @@ export class Children {
   #startOf({ key, source }: Call, { input, labels: own = NONE, isDetached, isAdopted }: ChildStart): Start {
     const { trace } = this.#ports.head
     const nonce = derived(source, key)
-    const inherited = this.#ports.log.history.rules >= RULES_0_6 ? this.#ports.labels() : NONE
-    // Too many labels make this run stuck, whereas a refused start would fail it.
-    const labels = relabelled(inherited, own).map(({ name, value }): LabelChange => [name, value])
+    const passed = this.#ports.log.history.rules >= RULES_0_6 ? this.#ports.labels() : NONE
+    const inherited = passed.flatMap(({ name }) => (new Map(own).has(name) ? [] : name)).join('=')
+    const labels = relabelled(passed, own, inherited).map(({ name, value }): LabelChange => [name, value])
     const parent = isDetached ? undefined : this.#parentOf(key)
-    return { type: 'start', input, labels, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce }
+    return { type: 'start', input, labels, inherited, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce }
   }
 
   #parentOf(call: string): Parent {

@@ -16,9 +16,9 @@ import { derived } from '../history/values.ts'
 import { LargeValues } from '../large/values.ts'
 import type { RunHost } from './host.ts'
 
-export function debtOf(id: string, head: Head, call: string): { readonly id: string; readonly nonce: number } {
-  const nonce = derived(head.nonce, 'debt', call)
-  return { id: `${id.slice(0, 200).toWellFormed()}/undo-${nonce.toString(36)}`, nonce }
+/** The id stays the same while retries keep the `source`, and with it the idempotency key of the step. */
+export function debtOf(id: string, source: number, call: string): string {
+  return `${id.slice(0, 200).toWellFormed()}/undo-${derived(source, 'debt', call).toString(36)}`
 }
 
 /** One commit makes the debt and the step's effects. A killed run undoes nothing, so its step commits nothing. */
@@ -30,11 +30,17 @@ export async function storeDebt(
 ): Promise<void> {
   if (log.head?.state === 'killed') return
   const { call } = done
-  const { id, nonce } = debtOf(log.id, head, call)
+  const writer = { isHeld: () => !parts.closed.aborted, options: NO_OPTIONS }
+  const source = history.retried?.id ?? head.nonce
+  const isEnd = (record: HistoryRecord): boolean => record.type === 'failed' && record.call === call
+  const latest = await new RunLog(store, log.id, writer).write({ plan: (draft) => draft.history, reads: 'once' })
+  // A retry that repeats the step with its key takes over its effect.
+  if (latest.retried?.id === source && !latest.records.some(isEnd)) return
+  const [id, nonce] = [debtOf(log.id, source, call), derived(head.nonce, 'debt', call)]
   const now = Math.floor(parts.engineClock.wallTime())
-  const end = history.records.findIndex((record) => record.type === 'failed' && record.call === call)
   const debt = recordOf({ type: 'debt', call, origin: store.values.encodeOwn(log.id) }, now)
-  const records = [...history.records.slice(0, end).flatMap(copyOf), debt, recordOf(done, now)]
+  const before = history.records.slice(0, history.records.findIndex(isEnd))
+  const records = [...before.flatMap(copyOf), debt, recordOf(done, now)]
   const large = records.flatMap((record) => largeOf(record) ?? [])
   const pages = await retry(parts, { ...LONG_PAUSES, isTransient }, parts.closed, async () => {
     await new LargeValues(store).copy(large, { run: log.id, nonce: head.nonce }, { run: id, nonce }, NO_OPTIONS)
@@ -48,7 +54,7 @@ export async function storeDebt(
     draft.effects = effects
     draft.post(id, { type: 'wake', alarm: 0 })
   }
-  await new RunLog(store, id, { isHeld: () => !parts.closed.aborted, options: NO_OPTIONS }).write({ plan })
+  await new RunLog(store, id, writer).write({ plan })
 }
 
 /** The places, the watchers and the children stay those of the origin. */

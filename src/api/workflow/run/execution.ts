@@ -644,7 +644,7 @@ export class Execution {
     const former = this.#log.head?.labels
     if (changes.size === 0 || former === undefined) return undefined
     try {
-      const labels = relabelled(former, changes)
+      const labels = relabelled(former, changes, this.history.find({ type: 'start' })?.inherited)
       return labels === former ? undefined : labels
     } catch (error) {
       if (!this.#isStopping) this.#halt('paused', error)

@@ -118,14 +118,22 @@ describe('children', () => {
     })
   })
 
-  test('with too many labels together make their parent stuck, and undo nothing', async () => {
-    const flow = defineWorkflow('w', async (run) => {
-      await run.step(...stage.undoable('paid'))
-      run.label(Object.fromEntries(Array.from({ length: 10 }, (_, at) => [`name-${at}`, 'x'])))
-      await run.child(leaf, undefined, { labels: { size: 's' } })
+  test('give up their latest inherited labels for their own ones', async () => {
+    const labels = (name: string, length: number) =>
+      Object.fromEntries(Array.from({ length }, (_, at) => [name + at, 'x']))
+    const child = defineWorkflow('child', async (run, round: number) => {
+      run.label(labels(`round${round}-`, 2))
+      return round === 0 ? run.continueAsNew(1) : undefined
     })
-    const run = await stage.start(stage.open(flow, leaf), flow)
-    expect([await run.status(), stage.done]).toMatchObject([{ state: 'stuck', error: { code: 'TOO_LARGE' } }, ['paid']])
+    const flow = defineWorkflow('w', (run) => run.child(child, 0, { id: 'c', labels: labels('own', 3) }))
+    const troupe = stage.open(flow, child)
+    await stage.result(await stage.tell(troupe.workflow(flow).start(undefined, { labels: labels('parent', 10) })))
+    expect((await troupe.workflow(child).run('c').status())?.labels).toEqual({
+      ...labels('parent', 3),
+      ...labels('own', 3),
+      ...labels('round0-', 2),
+      ...labels('round1-', 2),
+    })
   })
 })
 

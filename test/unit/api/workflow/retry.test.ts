@@ -15,7 +15,7 @@ import {
 import { testSeeds } from '../../../seeds.ts'
 import { connectionTo } from '../entity/world.ts'
 import { loadBuild } from './random/builds.ts'
-import { aborted, all, DAY, HOUR, lost, Stage, statesOf } from './stage.ts'
+import { aborted, all, DAY, failing, HOUR, lost, Stage, statesOf } from './stage.ts'
 
 let stage: Stage
 let troupe: Troupe
@@ -138,13 +138,102 @@ test.each<[string, (run: WorkflowRun) => Promise<unknown>, string[], string[]?]>
     },
     ["a'", "charge'"],
   ],
-])('a retried run %s', async (_, code, calls, failing = ['charge']) => {
-  down = new Set(failing)
+])('a retried run %s', async (_, code, calls, failures = ['charge']) => {
+  down = new Set(failures)
   const run = await failed(code)
   await stage.world.pass(HOUR)
   expect(await retry()).toBe(1)
   await stage.result(run)
   expect(stage.done).toEqual(calls)
+})
+
+test.each([0, 1])('a retry repeats the undone winner of a race whose loser %i has the same names', async (loser) => {
+  const booked = new Set<number>()
+  const book = (hotel: number) => async (own: WorkflowRun) => {
+    const reserve = () => stage.world.sleep(1 + hotel).then(() => void booked.add(hotel))
+    await own.step('reserve', reserve, { undo: () => booked.delete(hotel) })
+    await own.sleep(hotel === loser ? DAY : 100)
+  }
+  const run = await failed((run) => run.race({ a: book(0), b: book(1) }).then(() => step(run, 'charge')))
+  await retry()
+  await stage.result(run)
+  expect([...booked]).toEqual([1 - loser])
+})
+
+test('a retry tells an undone step from a later one of that name without an `undo`', async () => {
+  const run = await failed(async (run) => {
+    await saga(run, 'a')
+    await run.step('a', (context) => provide('plain', context))
+    await step(run, 'charge')
+  })
+  await retry()
+  await stage.result(run)
+  expect(stage.done).toEqual(["a'", "charge'"])
+})
+
+test('a branch that has slept while another one has failed keeps its result', async () => {
+  const run = await failed((run) => {
+    const charge = run.step('charge', (context) => provide('charge', context), {
+      retry: fixedDelay(HOUR),
+      maxAttempts: 2,
+    })
+    const ship = (item: string) => () => run.step('ship', (context) => provide(item, context))
+    return Promise.all([charge.then(ship('a')), run.sleep(1000).then(ship('b'))])
+  })
+  await retry()
+  await stage.result(run)
+  expect(stage.done).toEqual(['charge', 'a'])
+})
+
+test('a branch of `Promise.allSettled` that has slept after the failure of another one keeps its result', async () => {
+  const run = await failed(async (run) => {
+    const ship = (item: string) => () => run.step('ship', (context) => provide(item, context))
+    const slow = run.step('pack', stage.effect('pack', 10)).then(() => run.sleep(1000))
+    const [first] = await Promise.allSettled([step(run, 'charge').then(ship('a')), slow.then(ship('b'))])
+    if (first.status === 'rejected') throw first.reason
+  })
+  await retry()
+  await stage.result(run)
+  expect(stage.done).toEqual(['charge', 'a'])
+})
+
+test('a sleep in a `catch` does not end a sleep after the retried step', async () => {
+  const run = await failed(async (run) => {
+    await step(run, 'charge').catch(async (error) => {
+      await run.sleep(1000).then(() => step(run, 'tell'))
+      throw error
+    })
+    await run.sleep(DAY)
+  })
+  await retry()
+  expect([await statesOf(run), stage.done]).toEqual([['waiting'], ['charge']])
+})
+
+test('a step that finishes late is not undone if a retry has repeated it with its key', async () => {
+  const run = await failed(
+    (run) =>
+      run.step('a', (context) => stage.world.sleep(down.size * 60_000).then(() => provide('a', context)), {
+        undo: (_, context) => provide('undo a', context),
+      }),
+    { timeout: 1000 },
+  )
+  await retry()
+  await stage.world.pass(HOUR)
+  expect([await statesOf(run), stage.done]).toEqual([['completed'], ['a', 'a']])
+})
+
+test('a second call leaves a failed child to its parent, which the first one has retried', async () => {
+  const pay = defineWorkflow('pay', (run) => step(run, 'charge'))
+  const order = defineWorkflow('w', async (run) => {
+    await run.step('seat', stage.effect('seat', 1000), { undo: () => {} })
+    await run.child(pay)
+  })
+  troupe = stage.open(order, pay)
+  const run = await stage.start(troupe, order)
+  await expect(stage.result(run)).rejects.toThrow('down')
+  expect([await retry({ code: 'EDOWN' }), await retry({ code: 'EDOWN' })]).toEqual([1, 0])
+  await stage.result(run)
+  expect(stage.done).toEqual(['seat', 'charge', 'seat', "charge'"])
 })
 
 test('a run that fails again undoes with new keys, and can be retried again', async () => {
@@ -376,6 +465,46 @@ test('a step that waits for its next attempt tries now, once, with its key', asy
   expect(stage.done).toEqual(Array(32).fill('charge'))
 })
 
+test('a step tries now although a parallel one has recovered since', async () => {
+  const workflow = defineWorkflow('w', (run) =>
+    Promise.all([
+      run.step('charge', (context) => provide('charge', context), { retry: fixedDelay(DAY) }),
+      run.step('flaky', ({ attempt }) => stage.world.sleep(10).then(() => attempt > 1 || failing('once')())),
+    ]),
+  )
+  troupe = stage.open(workflow)
+  const run = await stage.start(troupe, workflow)
+  await stage.world.pass(HOUR)
+  expect([await retry({ code: 'EDOWN' }), await statesOf(run)]).toEqual([1, ['completed']])
+})
+
+test('a child gets the new input of its parent at each retry', async () => {
+  const pay = defineWorkflow('pay', (run, seat: string) => step(run, 'charge').then(() => seat))
+  const order = defineWorkflow('w', async (run) => {
+    const seat = await saga(run, 'seat')
+    return (await run.child(pay, seat)) === seat
+  })
+  troupe = stage.open(order, pay)
+  const run = await stage.start(troupe, order)
+  for (const stillDown of [['charge'], []]) await retry(undefined, ...stillDown)
+  expect(await stage.result(run)).toBe(true)
+})
+
+test.each<[string, (failures: unknown[]) => unknown]>([
+  ['its own error', () => new Error('some have failed')],
+  ['the first error', ([first]) => first],
+  ['all errors', (failures) => new AggregateError(failures)],
+])('a retry repeats only the failed steps of a `Promise.allSettled` that ends with %s', async (_, errorOf) => {
+  down = new Set('ac')
+  const run = await failed(async (run) => {
+    const ends = await Promise.allSettled([...'abcd'].map((name) => step(run, name)))
+    const failures = ends.flatMap((end) => (end.status === 'rejected' ? end.reason : []))
+    if (failures.length > 0) throw errorOf(failures)
+  })
+  await retry()
+  expect([await statesOf(run), stage.done]).toEqual([['completed'], ['a', 'c']])
+})
+
 test('a retry whose answer is lost counts, and two retries at once repeat the step once', async () => {
   const run = await failed((run) => step(run, 'charge').then(() => run.signal('go')))
   stage.afterCommit('a', () => Promise.reject(lost()))
@@ -405,6 +534,9 @@ test.each<[object, string]>([
   [{ workflow: 'w', code: undefined }, '`code` of workflows.retry must not be undefined'],
   [{ workflow: 'w', labels: undefined }, '`labels` of workflows.retry must not be undefined'],
   [{ code: 'EDOWN', workflow: undefined }, '`workflow` of workflows.retry must not be undefined'],
+  [{ workflow: 'w', labels: { customer: undefined } }, "label 'customer'"],
+  [{ workflow: 'w', label: { customer: 'ann' } }, 'has no option'],
+  [{ workflow: 'w', rate: 100 }, 'rate'],
   [{ code: 503 }, 'code'],
   [{ workflow: 'w', rate: { limit: 0, per: 1 } }, 'rate.limit'],
   [{ workflow: 'w', onProgress: true }, 'onProgress'],
