@@ -90,6 +90,19 @@ const CASES: Readonly<Record<string, Case>> = {
       expect(await queue.stats()).not.toHaveProperty('holds')
     }
   },
+  '`resume` without a key ends the holds of all keys, but no pause of a key': async (stage) => {
+    const queue = (await stage.program()).queue(defineQueue<string>('held-keys'))
+    const seen: string[] = []
+    await queue.pause({ key: 'paused' })
+    for (const key of ['paused', 'a', 'é'.repeat(400)]) await queue.send(key, { key })
+    queue.work(({ key }) => (seen.push(key) <= 2 ? Promise.reject(slowDown(Number.POSITIVE_INFINITY)) : undefined))
+    await until(stage, async () => (await queue.stats()).held === 3)
+    await queue.pause()
+    expect((await queue.stats()).held).toBe(3)
+    await queue.resume()
+    await until(stage, () => seen.length === 4)
+    expect(await queue.stats()).toMatchObject({ held: 1, holds: [{ key: 'paused' }] })
+  },
   'a job emits its successor to its own key, even if the key or the queue is beyond its limit': async (stage) => {
     const [sender, troupe] = [await stage.program(), await stage.program()]
     const limits = [{ perKey: { limit: 1 } }, { limit: 2 }, { perKey: { limit: 2 }, overflow: 'drop-oldest' }] as const

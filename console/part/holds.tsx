@@ -43,7 +43,8 @@ function ResumeButton({ queue, ofKey: key }: OfKey): VNode {
     <ActionButton
       action={{
         label: 'Resume',
-        question: key === '' ? 'End the hold and any pause of the queue?' : 'Resume deliveries of this key?',
+        question:
+          key === '' ? 'End all holds of slowDown, and any pause of the queue?' : 'Resume deliveries of this key?',
         facts: { Queue: queue, ...(key !== '' && { Key: key }) },
         path: 'queue/resume',
         query: { queue, ...(key !== '' && { key }) },

@@ -232,5 +232,6 @@ export function cannotFind(driver: string): TroupeError {
 
 /** The error of a call that a cluster with older nodes cannot do. */
 export function tooOld(what: string, version: string, code: ErrorCode = 'UNSUPPORTED'): TroupeError {
-  return new TroupeError(code, `a cluster ${what} only once all nodes run version ${version} or later: upgrade them`)
+  const rule = `a cluster ${what} only once all nodes run version ${version} or later`
+  return new TroupeError(code, `${rule}: upgrade them, and start those that are down`)
 }

@@ -49,6 +49,7 @@ export interface MovedQueue {
   readonly name: string
   readonly rules: QueueRules | undefined
   readonly isPaused: boolean
+  readonly pausedKeys?: readonly string[] | undefined
   /** Set if `rules.single` is a guess, because the program that has defined the queue did not store it. */
   readonly isSingleUnknown?: boolean
 }

@@ -40,6 +40,10 @@ export function slowDown(time: number | string | Date, options: SlowDownOptions 
 function lengthOf(time: unknown): number {
   if (time instanceof Date) return time.getTime() - Date.now()
   if (typeof time === 'string' && time.includes(':')) return lengthOf(new Date(time.replace(/ \d{4}$/, '$& GMT')))
-  const ms = typeof time === 'string' && /^-?[\d.]+$/.test(time) ? Number(time) * 1000 : millisOf(time)
-  return ms > Date.now() - LONGEST_HOLD_MS ? ms - Date.now() : ms
+  const [now, isDigits] = [Date.now(), typeof time === 'string' && /^-?[\d.]+$/.test(time)]
+  const given = isDigits ? Number(time) : millisOf(time)
+  // As milliseconds, today's Unix time in seconds would be about three weeks.
+  const isSeconds = isDigits ? given < LONGEST_HOLD_MS : given === time && Math.abs(given * 1000 - now) <= 86_400_000
+  const ms = isSeconds ? given * 1000 : given
+  return ms > now - LONGEST_HOLD_MS ? ms - now : ms
 }

@@ -190,7 +190,7 @@ export class MemoryQueueState implements DeliveryOwner {
   pause(isPaused: boolean, key = ''): void {
     if (key === '') this.#isPaused = isPaused
     else if (isPaused) this.hold(key, PAUSE_MS)
-    if (!isPaused) this.#order.rates.endHold(key)
+    if (!isPaused) this.#order.rates.endHold(key, this.now())
     this.dispatch()
   }
 

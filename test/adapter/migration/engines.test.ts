@@ -139,6 +139,8 @@ describe.skipIf(Postgres.programs() === undefined)(
         await until(async () => (await before.queue(pages).stats()).isPaused)
         await renderer.drain()
         await before.queue(volumes).pause()
+        await queue.pause({ key: 'stopped' })
+        await queue.send('held', { key: 'stopped' })
         const delayed = await all(queue.peek({ state: 'delayed' }))
 
         await move(source, target)
@@ -157,7 +159,7 @@ describe.skipIf(Postgres.programs() === undefined)(
         for (const id of ['once', 'later'])
           expect(await copy.send('again', { deduplicate: { id } })).toMatchObject({ isDuplicate: true })
         expect(await take(after, jobs, 3)).toEqual(['1', '2', '3'])
-        expect(await copy.stats()).toMatchObject({ waiting: 1, delayed: 2, dead: 1 })
+        expect(await copy.stats()).toMatchObject({ waiting: 2, delayed: 2, dead: 1, holds: [{ key: 'stopped' }] })
 
         expect(await after.queue(volumes).stats()).toMatchObject({ isPaused: true })
         await after.queue(volumes).resume()

@@ -53,7 +53,7 @@ export class Loading {
       case 'group':
         return this.#group(item)
       case 'queue':
-        return this.#run('load_queue', [item.name, rowOfQueue(item), item.isPaused])
+        return this.#queue(item)
       case 'topic':
         return this.#run('define_topic', [item.name, rulesText(item.rules)])
       case 'partition':
@@ -143,6 +143,11 @@ export class Loading {
       bytesArray(records.map(({ payload }) => payload)),
       records.map(({ headers }) => JSON.stringify(headers)),
     ])
+  }
+
+  async #queue(queue: Item<'queue'>): Promise<void> {
+    await this.#run('load_queue', [queue.name, rowOfQueue(queue), queue.isPaused])
+    for (const key of queue.pausedKeys ?? []) await this.#run('pause_key', [queue.name, bytesOf(key), true])
   }
 
   #schedule(schedule: Item<'schedule'>): Promise<unknown> {

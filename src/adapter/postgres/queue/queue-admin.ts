@@ -8,7 +8,7 @@ import type {
   QueueAdmin,
   QueueStats,
 } from '../../../contract/contract.ts'
-import { type HoldEnd, heldStats, MOST_HOLDS } from '../../../contract/convention/hold.ts'
+import { type HoldEnd, heldStats, MOST_HOLDS, PAUSE_MS } from '../../../contract/convention/hold.ts'
 import { checkUnused } from '../../../contract/errors.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { bytesOf } from '../connection/encoding.ts'
@@ -25,7 +25,9 @@ const COUNT_KEY: Statement = {
   isWrite: false,
 }
 const CONSUMERS: Statement = { text: 'SELECT * FROM @.consumer_states($1)', isWrite: false }
-const PAUSE: Statement = { text: 'SELECT @.pause($1, $2)', isWrite: false }
+const END_HOLDS = `SELECT count(@.pause_key($1, coalesce(long_key, key), false)) FROM @.rates
+  WHERE queue = $1 AND NOT $2 AND held_until BETWEEN @.clock() AND ${PAUSE_MS}`
+const PAUSE: Statement = { text: `SELECT (${END_HOLDS}), @.pause($1, $2)`, isWrite: false }
 const PAUSE_KEY: Statement = { text: 'SELECT @.pause_key($1, $2, $3)', isWrite: false }
 const PURGE: Statement = { text: 'SELECT @.purge($1, $2) AS count', isWrite: true }
 const PURGE_KEY: Statement = { text: 'SELECT @.purge_key($1, $2, $3) AS count', isWrite: true }
@@ -111,16 +113,13 @@ export class PostgresQueueAdmin implements QueueAdmin {
     const values = [queue, key === undefined ? null : bytesOf(key), MOST_HOLDS[queue === null ? 'overview' : 'stats']]
     const counts = await this.#parts.database.query<Counted>(options, COUNT, values)
     const consumers = await this.#parts.database.query<CountedConsumer>(options, CONSUMERS, [queue])
+    const decoded = ([key, until]: HoldEnd): HoldEnd => [Buffer.from(key, 'hex').toString(), until]
     return counts.map(({ ends, held, ...count }) => ({
       ...count,
       ...heldStats(JSON.parse(ends ?? '[]').map(decoded), count.waiting, held ?? 0),
       consumers: consumers.filter((each) => each.queue === count.name).map(({ queue: _queue, ...status }) => status),
     }))
   }
-}
-
-function decoded([key, until]: HoldEnd): HoldEnd {
-  return [Buffer.from(key, 'hex').toString(), until]
 }
 
 const NOTHING = { waiting: 0, delayed: 0, leased: 0, dead: 0, isPaused: false, oldestWaitingMs: 0 }

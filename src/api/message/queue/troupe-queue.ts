@@ -235,7 +235,7 @@ export interface TroupeQueue<Value, Input = Value, Result = unknown> {
   remove(id: MessageName, options?: CallOptions<Duration>): Promise<boolean>
   /** Stops the deliveries of the queue, or of one key, until `resume`. Sending still works. */
   pause(options?: CallOptions<Duration> & { readonly key?: string }): Promise<void>
-  /** Ends a `pause` and a hold of `slowDown`: those of one key, or without `key` those of the whole queue. */
+  /** Ends the `pause` of the queue and all holds of `slowDown`, or with `key` the pause or hold of that key. */
   resume(options?: CallOptions<Duration> & { readonly key?: string }): Promise<void>
   /**
    * Removes messages, and resolves with the number of removed messages. `'waiting'` (the default) removes all messages

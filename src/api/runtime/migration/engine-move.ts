@@ -14,7 +14,7 @@ import { type Comparison, isEqual } from './digest.ts'
 import { KeyCopy } from './key-copy.ts'
 import { SharedMigrationMark } from './marks.ts'
 import { amountsOf, refuseConversions } from './plan.ts'
-import { copyQueues } from './queue-copy.ts'
+import { copyQueues, pausesOf } from './queue-copy.ts'
 import { differs, type Load, type MigrationPorts, migrationOf } from './side.ts'
 import { TopicCopy } from './topic-copy.ts'
 
@@ -250,13 +250,14 @@ export class EngineMove {
       await this.#source.drain()
       await keys.copy(await changed.take())
       await topics.copy()
+      const pauses = await pausesOf(this.#ports, this.#source.note.paused)
       onProgress('switching: writes wait')
       const began = clock.now()
       await this.#source.set('frozen', { partner: this.#target.note.self, other: target.label })
       await this.#checkAgain()
       // No message of the target may get an id, and so an idempotency key, that the source has used.
       await this.#load([{ type: 'floor', number: await migrationOf(source).highest(call) }])
-      const queues = copyQueues(this.#ports, this.#load, this.#source.note.paused ?? [])
+      const queues = copyQueues(this.#ports, this.#load, pauses)
       const comparisons = (await allEnded([copyKeys(), queues, topics.finish()])).flat()
       const unequal = comparisons.find((comparison) => !isEqual(comparison))
       if (unequal !== undefined) throw differs(`the digest of the ${unequal.what}`, this.#ports)

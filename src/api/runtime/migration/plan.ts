@@ -39,9 +39,6 @@ export async function planOf({ source, target, call }: MigrationPorts): Promise<
     return ({ name, keys }) => `The ${kind} map '${name}' with ${keys} keys stays behind, and takes writes as before.`
   }
   const losses = [...eventual.map(lost('eventually consistent')), ...paxos.map(lost('Paxos'))]
-  for (const { name, holds } of (await source.driver.queueAdmin.overview?.(call)) ?? [])
-    if (holds?.some(({ until }) => until === undefined) === true)
-      losses.push(`The paused keys of the queue '${name}' deliver again, unless you pause the whole queue.`)
   if (source.driver.name !== target.driver.name) losses.push(...(await unknownRules(source, call)))
   return { amounts: await amountsOf(source, call), losses, changes: CHANGES }
 }

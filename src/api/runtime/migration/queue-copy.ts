@@ -1,18 +1,18 @@
 /** Copies the queues of a frozen source with their messages and schedules, and reads them back. */
 
-import type { MovedItem, MovedMessage, MovedWindow, ScheduleStatus } from '../../../contract/contract.ts'
+import type { MovedItem, MovedMessage, MovedQueue, MovedWindow, ScheduleStatus } from '../../../contract/contract.ts'
 import { workflowOfQueue } from '../../workflow/queue-name.ts'
 import { type Comparison, Digest, type Sum, spelled } from './digest.ts'
 import { withOrigin } from './origin.ts'
 import { type Load, type MigrationPorts, migrationOf } from './side.ts'
 
 type Page = readonly (MovedMessage | MovedWindow)[]
+type Pauses = Map<string, Pick<MovedQueue, 'isPaused' | 'pausedKeys'>>
 
-/** @param paused the queues that were paused before the migration has paused all */
-export async function copyQueues(ports: MigrationPorts, load: Load, paused: readonly string[]): Promise<Comparison[]> {
+export async function copyQueues(ports: MigrationPorts, load: Load, pauses: Pauses): Promise<Comparison[]> {
   const { source, target, call, onProgress } = ports
   const queues = await migrationOf(source).queues(call)
-  await load(queues.map((queue) => ({ ...queue, isPaused: paused.includes(queue.name) })))
+  await load(queues.map((queue) => ({ ...queue, isPaused: false, ...pauses.get(queue.name) })))
   const [sent, found] = [new Digest(), new Digest()]
   const loader = new FlowsFirst(ports, load)
   for (const { name } of queues) {
@@ -31,6 +31,18 @@ export async function copyQueues(ports: MigrationPorts, load: Load, paused: read
     { what: 'messages', source: sent.sum, target: found.sum },
     { what: 'schedules', source: sumOfSchedules(schedules), target: sumOfSchedules(copies) },
   ]
+}
+
+/** Needs a source that is not frozen yet. `paused` has the queues that were paused before the migration has paused all. */
+export async function pausesOf({ source, call }: MigrationPorts, paused: readonly string[] = []): Promise<Pauses> {
+  const pauses: Pauses = new Map(paused.map((name) => [name, { isPaused: true }]))
+  for (const { name, held } of (await source.driver.queueAdmin.overview?.(call)) ?? []) {
+    if (held === undefined) continue
+    const { holds = [] } = await source.driver.queueAdmin.stats(name, call)
+    const pausedKeys = holds.flatMap(({ key, until }) => (until === undefined ? key : []))
+    pauses.set(name, { isPaused: paused.includes(name), pausedKeys })
+  }
+  return pauses
 }
 
 function copyOf(item: Page[number]): Page[number] {

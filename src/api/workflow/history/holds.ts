@@ -15,7 +15,7 @@ export function stepsGate(key?: string): string {
   return key === undefined ? 'steps' : `steps ${key}`
 }
 
-/** A shorter hold does not end a longer one. No call ends it either, so it lasts at most a day. */
+/** A shorter hold does not end a longer one. Only a retry of the run ends it, so it lasts at most a day. */
 export function hold(parts: TransactionParts & StoreParts, workflow: string, gate: string, ms: number): Promise<void> {
   const ttl = Math.min(ms, 86_400_000)
   const [key, until] = [gateKey(workflow, gate), parts.engineClock.wallTime() + ttl]
@@ -26,6 +26,12 @@ export function hold(parts: TransactionParts & StoreParts, workflow: string, gat
     },
     NO_OPTIONS,
   )
+}
+
+/** Ends the holds that concern the steps of this key. Each of their gates must then get a tick. */
+export function endHolds({ driver }: StoreParts, workflow: string, key: string | undefined): Promise<unknown> {
+  const names = [...new Set([stepsGate(key), stepsGate()])].map((gate) => gateKey(workflow, gate))
+  return Promise.all(names.map((name) => driver.maps.delete(HOLDS.name, name, NO_OPTIONS)))
 }
 
 /** Resolves with 0 if the gate has no hold of its own. */

@@ -18,7 +18,7 @@ import { readEntries, sizeOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded, NONE } from '../history/head.ts'
 import { RUN_TICKET, type RunHistory } from '../history/history.ts'
-import { hold, stepsGate } from '../history/holds.ts'
+import { endHolds, hold, stepsGate } from '../history/holds.ts'
 import { relabelled } from '../history/labels.ts'
 import { DELAYED_MS } from '../history/mail.ts'
 import {
@@ -338,7 +338,7 @@ export class Execution {
       this.#during(call, this.#giveUp(call))
     else if (call.until > survey.now && !this.history.has({ type: 'resume', id: derived(call.key, call.attempts) }))
       survey.wakeAt = Math.min(survey.wakeAt, call.until)
-    else if (!this.#hasPlace(call)) this.#askForPlace(call)
+    else if (!this.#hasPlace(call)) this.#askForPlace(call, call.spared > 0 && call.until > survey.now)
     else {
       survey.isActive = true
       if (!this.#host.mayBegin(this.#log.id)) survey.wakeAt = Math.min(survey.wakeAt, survey.now + RETRY_DELAY_MS)
@@ -362,15 +362,18 @@ export class Execution {
     return !hasLimits(this.#host.definition.options.steps)
   }
 
-  #askForPlace(call: Call): void {
+  /** @param endsHold whether a retry has ended the pause of a step that has slowed down */
+  #askForPlace(call: Call, endsHold: boolean): void {
     if (this.history.tickets.has(call.key)) return
     const input = (): unknown => this.replay.input
-    const { definition } = this.#host
+    const { definition, parts } = this.#host
     const way = { gates: gatesOf(definition, 'steps', input), ...defined({ key: keyOf(definition, input) }) }
-    this.#during(
-      call,
-      this.#write((draft) => ask(draft, call.key, way, this.replay.values)),
-    )
+    const plan = (draft: Draft): void => {
+      if (endsHold) for (const gate of way.gates) draft.post(gate, { type: 'tick' })
+      ask(draft, call.key, way, this.replay.values)
+    }
+    const write = (): Promise<void> => this.#write(plan)
+    this.#during(call, endsHold ? endHolds(parts, definition.name, way.key).then(write) : write())
   }
 
   async #attempt(call: Call, work: Work): Promise<void> {

@@ -5,6 +5,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
+import { tooOld } from '../../../contract/errors.ts'
 import { anonymousCommand } from '../../format/command/command.ts'
 import { INTENT_COMMAND, INTENT_MS, type Ticket, writePreparation } from '../../format/command/intent.ts'
 import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../format/command/level.ts'
@@ -156,7 +157,7 @@ export async function inAttempts<Result>(
   plan: Plan,
   run: (attempt: CommitAttempt) => Promise<Result>,
 ): Promise<Result> {
-  if (router.sessions.level < LEVEL_0_3) throw skew()
+  if (router.sessions.level < LEVEL_0_3) throw tooOld('commits keys of several shards', '0.3.0', 'VERSION_SKEW')
   const { deadline } = plan
   let backoff: Backoff | undefined
   for (let isFirst = true; ; isFirst = false) {
@@ -172,14 +173,6 @@ export async function inAttempts<Result>(
       if (deadline.left === 0) throw stillHeld(error, deadline)
     }
   }
-}
-
-function skew(): TroupeError {
-  return new TroupeError(
-    'VERSION_SKEW',
-    'a transaction can use keys of several shards only once all nodes run version 0.3.0 or later: upgrade them, and start ' +
-      'those that are down',
-  )
 }
 
 function stillHeld(error: Busy | Moved, { timeout }: Deadline): TroupeError {

@@ -1,11 +1,11 @@
 /** Divides the ranges that a transaction has scanned among the shards that can have keys of them. */
 
 import { appendTo } from '../../../base/collection/lists.ts'
-import { TroupeError } from '../../../base/error.ts'
 import { rangeInSlot, SLOTS, storedKey } from '../../../base/key/hash-range.ts'
 import { boundsOf } from '../../../base/key/key-interval.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
 import type { KeyRange, RangeExpectation } from '../../../contract/contract.ts'
+import { tooOld } from '../../../contract/errors.ts'
 import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { RangeDigest, rangePart } from '../../format/command/range.ts'
 import type { Part } from '../../format/command/transaction.ts'
@@ -17,11 +17,7 @@ const ENCODER = new TextEncoder()
 
 /** Throws unless all nodes can protect a range. The driver must know the shards already. */
 export function checkRangeLevel(router: Router): void {
-  if (router.sessions.level >= LEVEL_0_4) return
-  throw new TroupeError(
-    'VERSION_SKEW',
-    'a transaction can scan a range only once all nodes run version 0.4.0 or later: upgrade them, and start those that are down',
-  )
+  if (router.sessions.level < LEVEL_0_4) throw tooOld('scans ranges in transactions', '0.4.0', 'VERSION_SKEW')
 }
 
 /** Adds one part for each range to each shard that can have keys of it now. Returns `parts`. */

@@ -178,13 +178,15 @@ export class Load {
     else appendTo(this.#parts, this.#router.shardOf(item.map, item.key), keyPart(item))
   }
 
-  #queue({ name, rules, isPaused }: MovedQueue): void {
+  #queue({ name, rules, isPaused, pausedKeys = [] }: MovedQueue): void {
     this.#singles.set(name, rules?.single === true)
     this.#addToAll([namePart(LOAD_PART.dropQueue, name)])
     const known = rules && rulesAt(this.#router.sessions.level, rules)
     if (known !== undefined)
       this.#addToAll([{ kind: QUEUE_COMMAND.configure, encode: (writer) => encodeConfigure(writer, name, known) }])
     this.#addToAll([{ kind: QUEUE_COMMAND.pause, encode: (writer) => encodePause(writer, name, isPaused) }])
+    for (const key of pausedKeys)
+      this.#addToAll([{ kind: QUEUE_COMMAND.pause, encode: (writer) => encodePause(writer, name, true, key) }])
   }
 
   #message(message: MovedMessage): Promise<void> | undefined {

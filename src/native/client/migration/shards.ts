@@ -1,9 +1,9 @@
 /** Finds the shards of a migration, and asks them its queries: see `MIGRATION_QUERY`. */
 
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
-import { TroupeError } from '../../../base/error.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { tooOld } from '../../../contract/errors.ts'
 import { ANSWER_HEAD_BYTES, encodeMaps } from '../../format/command/command.ts'
 import { LEVEL_0_3 } from '../../format/command/level.ts'
 import { intervalsOf } from '../../format/sharding/ranges.ts'
@@ -32,10 +32,7 @@ export class MigrationShards {
   async hashed(options: CallOptions): Promise<readonly number[]> {
     const shards = await this.router.whenReady(options)
     if (this.router.sessions.level >= LEVEL_0_3) return shards
-    throw new TroupeError(
-      'VERSION_SKEW',
-      'a cluster can migrate only once all nodes run version 0.3.0 or later: upgrade them, and start those that are down',
-    )
+    throw tooOld('can migrate', '0.3.0', 'VERSION_SKEW')
   }
 
   /** The hash shards, and the range shards that own keys or have owned some. */

@@ -3,13 +3,14 @@
 import { Backoff } from '../../../base/backoff.ts'
 import { ByteReader, type ByteWriter, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { MAX_ATTEMPTS_HEADER } from '../../../base/binary/headers.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { rejecting } from '../../../call/caller-stack.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Sent } from '../../../contract/contract.ts'
 import { messageId } from '../../../contract/convention/message.ts'
 import { Spread } from '../../../contract/convention/spread.ts'
+import { tooOld } from '../../../contract/errors.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { encodeFurtherSend } from '../../format/command/bundle.ts'
 import { COMMAND, STATUS } from '../../format/command/command.ts'
@@ -333,10 +334,7 @@ export function sentOf({ status, revision, shard, receipt }: Done): Sent {
 export function skewOf({ sessions }: Router, { headers, deduplication }: OutgoingMessage): TroupeError | undefined {
   if (sessions.level >= LEVEL_0_3) return undefined
   if (headers[MAX_ATTEMPTS_HEADER] === undefined && deduplication?.maxDelay === undefined) return undefined
-  return new TroupeError(
-    'UNSUPPORTED',
-    'a message can have `maxAttempts` or `maxDelay` only once all nodes run version 0.3.0 or later: upgrade them',
-  )
+  return tooOld('takes messages with `maxAttempts` or `maxDelay`', '0.3.0')
 }
 
 /** A queue with a lower `limit` is often full. It would then get each bundle twice: whole, and message by message. */

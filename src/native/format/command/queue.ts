@@ -32,7 +32,7 @@ import type { LeaderMicros } from './batch.ts'
  * - `configure` `[queue, settings]` (see {@link QueueRules}). Number (from level 2 on): a bit for each setting that
  *   has changed, in their order; 0 if the queue had no rules. `confirm` `[queue, settings]`: the same if the queue has
  *   no rules, otherwise nothing.
- * - `pause` `[queue, paused u8]`. From level 7 on, `[key text]` may follow, and resuming ends the hold of the key or queue.
+ * - `pause` `[queue, paused u8]`. From level 7 on, `[key text]` may follow, and resuming ends holds: see `endHold`.
  * - `purge` `[queue, what u8, limit u32]` removes messages (0 waiting, 1 dead, 2 all), the oldest first. Number: how
  *   many. `purgeKey` `[queue, what u8, limit u32, key text]`: the same for one key, from level 6 on.
  * - `hold` `[queue, key text, durationMs u53]`: the key, or with `''` the queue, delivers nothing for at least so long.
@@ -624,7 +624,7 @@ export function decodeOverview(answer: Uint8Array): readonly OverviewAnswer[] {
 function withHolds<Stats extends StatsAnswer>(stats: Stats, reader: ByteReader): Stats {
   if (reader.remaining === 0) return stats
   const held = reader.u53()
-  const holds = Array.from({ length: reader.u32() }, () => [reader.text(), reader.u53() / 1000] as const)
+  const holds = reader.list(reader.u32(), () => [reader.text(), reader.u53() / 1000] as const)
   return holds.length === 0 ? stats : { ...stats, held, holds }
 }
 

@@ -51,6 +51,22 @@ test.each(LIMITS)('with %s, a step can hold the steps of all keys', async (_, st
   expect(await beginnings({ key, steps }, 'a1 a2 - b1', thrown)).toBe('a1:5 a2:5 b1:5')
 })
 
+test.each(LIMITS)('with %s, a retry lets a step that has slowed down try now, and frees its key', async (_, steps) => {
+  for (const scope of ['key', 'all'] as const) {
+    const seen: string[] = []
+    const ask = (id: string): unknown => seen.push(id) === 1 && Promise.reject(slowDown('20h', { scope }))
+    const asking = defineWorkflow<string, unknown>(scope, (run, id) => run.step('ask', () => ask(id)), { key, steps })
+    const troupe = stage.open(asking)
+    await stage.start(troupe, asking, 'a1', 'a1')
+    await stage.world.pass(5000)
+    await stage.world.until(troupe.workflows.retry({ workflow: scope, state: 'waiting' }))
+    await stage.world.pass(5000)
+    await stage.start(troupe, asking, 'a2', 'a2')
+    await stage.world.pass(5000)
+    expect(seen).toEqual(['a1', 'a1', 'a2'])
+  }
+})
+
 test('a step without a key holds all steps, and a shorter hold does not end a longer one', async () => {
   const thrown = { a: slowDown('7s'), b: slowDown('2s') }
   expect(await beginnings({ steps: { concurrency: 2 } }, 'a b c', thrown)).toBe('a:7 b:7 c:7')

@@ -374,7 +374,7 @@ function readQueueCommand(
       return () => {
         if (key === '') state.isPaused = isPaused === 1
         else if (isPaused === 1) state.order.rates.hold(key, time + PAUSE_MS * 1000)
-        if (freesKeys && isPaused === 0) state.order.resume(key)
+        if (freesKeys && isPaused === 0) state.order.resume(key, time)
         return 0
       }
     }

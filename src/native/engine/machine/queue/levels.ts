@@ -40,7 +40,8 @@ export interface QueueBehaviour {
   readonly freesKeys: boolean
 }
 
-function behaviourOf(isCorrected: boolean, isLossless: boolean): QueueBehaviour {
+function behaviourOf(level: number): QueueBehaviour {
+  const [isCorrected, isLossless] = [level >= LEVEL_0_2, level >= LEVEL_0_3]
   return {
     hasExtendedFormat: isCorrected,
     tracksChildren: isCorrected,
@@ -56,23 +57,14 @@ function behaviourOf(isCorrected: boolean, isLossless: boolean): QueueBehaviour 
     isLossless,
     hasOwnLimits: isLossless,
     storesWindows: isLossless,
-    keepsWindows: false,
-    limitsKeys: false,
-    freesKeys: false,
+    keepsWindows: level >= LEVEL_0_4,
+    limitsKeys: level >= LEVEL_0_5,
+    freesKeys: level >= LEVEL_0_6,
   }
 }
 
-const VERSION_0_1 = behaviourOf(false, false)
-const VERSION_0_2 = behaviourOf(true, false)
-const VERSION_0_3 = behaviourOf(true, true)
-const VERSION_0_4: QueueBehaviour = { ...VERSION_0_3, keepsWindows: true }
-const VERSION_0_5: QueueBehaviour = { ...VERSION_0_4, limitsKeys: true }
-const PRESENT: QueueBehaviour = { ...VERSION_0_5, freesKeys: true }
+const BEHAVIOURS = Array.from({ length: LEVEL_0_6 + 1 }, (_, level) => behaviourOf(level))
 
 export function behaviourAt(level: Level): QueueBehaviour {
-  if (level >= LEVEL_0_6) return PRESENT
-  if (level >= LEVEL_0_5) return VERSION_0_5
-  if (level >= LEVEL_0_4) return VERSION_0_4
-  if (level >= LEVEL_0_3) return VERSION_0_3
-  return level >= LEVEL_0_2 ? VERSION_0_2 : VERSION_0_1
+  return BEHAVIOURS[level] ?? behaviourOf(level)
 }

@@ -211,9 +211,8 @@ export class DeliveryOrder {
     this.#openThrottled(Number.POSITIVE_INFINITY)
   }
 
-  /** Ends the hold of a key, or with `''` that of the queue. */
-  resume(key: string): void {
-    this.rates.endHold(key)
+  resume(key: string, now: LeaderMicros): void {
+    this.rates.endHold(key, now)
     this.#openThrottled(Number.POSITIVE_INFINITY)
   }
 

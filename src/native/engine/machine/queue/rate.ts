@@ -3,6 +3,7 @@
 import { assert, required } from '../../../../base/assert.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import { RateWindow } from '../../../../base/collection/rate-window.ts'
+import { PAUSE_MS } from '../../../../contract/convention/hold.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
 import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 
@@ -134,9 +135,10 @@ export class RateLimits {
     this.holds.set(key, Math.max(until, this.holds.untilOf(key)))
   }
 
-  endHold(key: string): void {
+  /** Ends the hold or pause of a key. With `''`, it ends each hold that is no pause. */
+  endHold(key: string, now: number): void {
     this.holds.set(key, 0)
-    this.holds.advance(0)
+    this.holds.advance(key === '' ? now + (PAUSE_MS / 2) * this.#unitsPerMs : 0)
   }
 
   /** Returns `now` if the limit of this key admits a delivery, or else the earliest time at which it may. */

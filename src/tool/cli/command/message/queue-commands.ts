@@ -109,7 +109,7 @@ const resume = commandOf(RESUME_QUEUE, ON_QUEUE, {
   name: 'queue resume',
   parameters: ['QUEUE'],
   examples: [['troupe queue resume emails', 'after a pause']],
-  notes: [`Without --key, the holds of single keys stay. 'troupe queue stats' lists them.`],
+  notes: [`Without --key, all holds end, but paused keys stay. 'troupe queue stats' lists them.`],
   run: async ({ perform, subject: queue, input }) => {
     await perform()
     return { json: { ...input, queue: queue.name, isPaused: false }, text: 'resumed' }
