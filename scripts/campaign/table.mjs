@@ -208,9 +208,18 @@ const REAL_NODES = {
     size: { counts: 'seconds', default: 60 },
   },
   'small-node': {
-    checks: 'a node with 256 MB takes values of 2 kB without a refusal, and stays within its limit',
+    checks: 'one and three nodes in cgroups of 256 MB store values of 2 kB without a refusal, and read them',
     files: ['test/process/small-node.test.ts'],
     size: { counts: 'megabytes', default: 1024 },
+    options: ['case'],
+  },
+  'level-memory': {
+    checks: 'the memory of one and of three nodes stays level under mixed calls on all features',
+    files: ['test/process/level-memory.test.ts'],
+    // Caches fill during the first half.
+    size: { counts: 'calls', default: 1_000_000, least: 1_000_000 },
+    options: ['case'],
+    isOnlyCampaign: true,
   },
   churn: {
     checks: 'memory and disk stay level while queues, maps, topics, locks and more come and go under new names',

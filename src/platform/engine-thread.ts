@@ -6,6 +6,7 @@ import type { Log } from '../telemetry/log/log.ts'
 import type { EngineSettings } from './engine/engine.ts'
 import type { InlineEngine } from './engine/inline-engine.ts'
 import { type FromEngine, plainError, type ToEngine } from './engine/message.ts'
+import { ReclaimingChannel } from './engine/reclaiming-channel.ts'
 import { threadLog } from './log/process-log.ts'
 import { failRenewer } from './renewer/failure.ts'
 import type { RenewerData } from './renewer/message.ts'
@@ -16,7 +17,7 @@ const tell = (message: FromEngine): void => parent.postMessage(message)
 
 function serve(engine: InlineEngine, log: Log): void {
   parent.on('message', (message: ToEngine) => {
-    if (message.type === 'connect') engine.accept(new PortChannel(message.end))
+    if (message.type === 'connect') engine.accept(new (message.isSmall ? ReclaimingChannel : PortChannel)(message.end))
     else if (message.type === 'admit') engine.admit(message.port)
     else if (message.type === 'renewer')
       runRenewer(engine, message.port).catch((error) => failRenewer(message.port, log, error))

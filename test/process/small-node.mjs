@@ -1,18 +1,36 @@
-/** A node with 256 MB that stores values of 2 kB, and prints the most memory that it has used. A refusal ends it. */
+/**
+ * One of several nodes that store values of 2 kB together. It reads all of them back, and prints the most memory that it
+ * has used. A refusal ends it.
+ */
 
+import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { defineMap, open } from 'troupe'
 
-const [dataDir = '', megabytes] = process.argv.slice(2)
-const troupe = await open({ dataDir, memory: '256 MB' })
+const [options = '{}', ...numbers] = process.argv.slice(2)
+const [count = 0, nodes = 1, place = 0] = numbers.map(Number)
+const troupe = await open(JSON.parse(options))
 const documents = troupe.map(defineMap('documents'))
-const count = (Number(megabytes) * 2 ** 20) / 2000
-let next = 0
+/** @type {(key: string) => string} */
+const documentOf = (key) => key.padEnd(2000, '.')
+let next = place
 const write = async () => {
-  while (next < count) await documents.set(`${next}`, `${next++}`.padEnd(2000, '.'), { timeout: 180_000 })
+  while (next < count) {
+    const key = `${next}`
+    next += nodes
+    await documents.set(key, documentOf(key), { timeout: 180_000 })
+  }
 }
 await Promise.all(Array.from({ length: 100 }, write))
+await troupe.barrier('written', nodes).arrive({ timeout: '1h' })
+let read = 0
+for await (const { key, value } of documents.scan({ timeout: 180_000 })) if (value === documentOf(key)) read++
+assert.equal(read, count)
+await troupe.barrier('read', nodes).arrive({ timeout: '1h' })
 // On Linux, `maxRSS` begins with the peak of the parent process.
 const status = process.platform === 'linux' ? readFileSync('/proc/self/status', 'utf8') : ''
-console.log(Math.ceil(Number(/VmHWM:\s*(\d+)/.exec(status)?.[1] ?? process.resourceUsage().maxRSS) / 1024))
-await troupe.close()
+/** @type {(field: string, otherwise: number) => number} */
+const megabytes = (field, otherwise) => Math.ceil(Number(status.match(`${field}:\\s*(\\d+)`)?.[1] ?? otherwise) / 1024)
+console.log(
+  JSON.stringify({ peak: megabytes('VmHWM', process.resourceUsage().maxRSS), files: megabytes('RssFile', 0) }),
+)

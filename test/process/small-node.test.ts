@@ -1,26 +1,41 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
-import { sizeOf } from '../campaign.ts'
-import { endAll, OsProcess, root } from './os-process.ts'
+import { expect, test } from 'vitest'
+import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
+import { OsProcess, root } from './os-process.ts'
+import { inCgroup, replicaOptions } from './replicas.ts'
 
 const MEGABYTES = sizeOf('small-node', 180)
+const VALUES = Math.ceil((MEGABYTES * 2 ** 20) / 2000)
+const LIMIT_MB = 256
+const MARGIN_MB = 32
+const LONGEST_MS = 4000 * MEGABYTES
+const CASES = [
+  ['one node with the option `memory`', 1, false],
+  ['one node in a cgroup', 1, true],
+  ['three nodes in cgroups', 3, true],
+] as const
 
-const directory = mkdtempSync(join(tmpdir(), 'troupe-small-'))
-afterAll(async () => {
-  await endAll()
-  rmSync(directory, { recursive: true, force: true })
-})
-
-test(
-  `a node with 256 MB takes ${MEGABYTES} MB of small values without a refusal, and stays within its limit`,
-  async () => {
-    const node = new OsProcess(process.execPath, [join(root, 'test/process/small-node.mjs'), directory, `${MEGABYTES}`])
-    const { code, stdout, stderr } = await node.ended
-    expect({ code, stderr }).toMatchObject({ code: 0 })
-    console.log(`at most ${Number(stdout)} MB were resident`)
-    expect(Number(stdout)).toBeLessThanOrEqual(256)
+test.for(IS_CAMPAIGN ? CASES.slice(1) : CASES.slice(0, 1))(
+  `%s: ${LIMIT_MB} MB are enough to store ${MEGABYTES} MB of small values without a refusal, and to read them`,
+  { timeout: LONGEST_MS },
+  async ([, count, hasCgroup]) => {
+    const nodes = (await replicaOptions(count)).map((options, place) => {
+      // A node finds the limit of its cgroup by itself.
+      const given = JSON.stringify(hasCgroup ? options : { ...options, memory: `${LIMIT_MB} MB` })
+      const program = [join(root, 'test/process/small-node.mjs'), given, `${VALUES}`, `${count}`, `${place}`]
+      const [command = '', ...words] = [
+        ...(hasCgroup ? inCgroup(LIMIT_MB * 2 ** 20) : []),
+        process.execPath,
+        ...program,
+      ]
+      return new OsProcess(command, words)
+    })
+    await Promise.all(nodes.map((node) => node.says('}', LONGEST_MS)))
+    for (const { stdout } of nodes) {
+      const { peak, files } = JSON.parse(stdout) as { peak: number; files: number }
+      console.log(`at most ${peak} MB were resident, ${files} MB of them in files such as Node's program`)
+      // The kernel enforces the limit of a cgroup, and drops the pages of files before it kills a process.
+      expect.soft(hasCgroup ? peak - files + MARGIN_MB : peak).toBeLessThanOrEqual(LIMIT_MB)
+    }
   },
-  2000 * MEGABYTES,
 )

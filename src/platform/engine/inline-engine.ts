@@ -89,7 +89,7 @@ export async function startInlineEngine(
     throw error
   })
   const scheduler = new EagerScheduler(new RealScheduler(new RealClock()))
-  const reclaimer = ownsProcess ? new BufferReclaimer() : undefined
+  const reclaimer = ownsProcess || cacheScale(settings.memory) < 1 ? new BufferReclaimer() : undefined
   const network = await TcpNetwork.bind({
     listen: optionalAddress(settings.listen),
     advertise: optionalAddress(advertise),

@@ -98,7 +98,8 @@ export class MemoryGuard {
     else {
       this.#wasFull = false
       this.budget.mayFindRoom = true
-      if (hasGrown) this.#collect()
+      // The heap of a larger application could take too long for a collection that may not be needed.
+      if (hasGrown && this.#collect() && scaleOf(this.budget.limitBytes) < 1) this.collectElsewhere()
     }
     this.#lookIn(
       Math.min(untilBeat(Date.now(), LONGEST_PAUSE_MS), Math.max(SHORTEST_PAUSE_MS, far / MOST_GROWTH_PER_MS)),

@@ -8,7 +8,7 @@ import type { LevelTable } from '../../telemetry/log/levels.ts'
 import type { PortEnd } from '../thread/port-channel.ts'
 
 export type ToEngine =
-  | { readonly type: 'connect'; readonly end: PortEnd }
+  | { readonly type: 'connect'; readonly end: PortEnd; readonly isSmall: boolean }
   | { readonly type: 'admit'; readonly port: MessagePort }
   | { readonly type: 'renewer'; readonly port: MessagePort }
   | { readonly type: 'announce-stop'; readonly timeout: Millis }

@@ -13,6 +13,7 @@ import { engineEntry, startOwnThread } from '../thread/thread-file.ts'
 import type { Engine, EngineSettings } from './engine.ts'
 import { cacheScale } from './memory-guard.ts'
 import { type FromEngine, revivedError, type ToEngine } from './message.ts'
+import { ReclaimingChannel } from './reclaiming-channel.ts'
 
 /** How long a thread may take to close, including the handover of its votes, its last frames and writes to disk. */
 const CLOSE_MS = 8_000
@@ -28,10 +29,11 @@ export async function startThreadedEngine(settings: EngineSettings, log: Log): P
   const meters = allocateMeters()
   const workerData: EngineSettings = { ...settings, meters }
   const youngMb = Math.ceil(YOUNG_MB * cacheScale(settings.memory))
-  const resourceLimits = youngMb < YOUNG_MB ? { maxYoungGenerationSizeMb: youngMb } : {}
+  const isSmall = youngMb < YOUNG_MB
+  const resourceLimits = isSmall ? { maxYoungGenerationSizeMb: youngMb } : {}
   const worker = startOwnThread(await engineEntry(), { workerData, resourceLimits, name: 'troupe engine' })
   return new Promise((resolve, reject) => {
-    const engine = new ThreadedEngine(worker, { log, meters }, resolve)
+    const engine = new ThreadedEngine(worker, { log, meters, isSmall }, resolve)
     engine.failed.addEventListener('abort', () => reject(engine.failed.reason), { once: true })
   })
 }
@@ -43,6 +45,7 @@ class ThreadedEngine implements Engine {
   readonly meters: SharedArrayBuffer
   readonly #worker: Worker
   readonly #log: Log
+  readonly #isSmall: boolean
   readonly #failure = new AbortController()
   readonly #ended: Promise<void>
   #drained: (isSafe?: boolean) => void = () => {}
@@ -51,12 +54,13 @@ class ThreadedEngine implements Engine {
 
   constructor(
     worker: Worker,
-    { log, meters }: { readonly log: Log; readonly meters: SharedArrayBuffer },
+    { log, meters, isSmall }: { readonly log: Log; readonly meters: SharedArrayBuffer; readonly isSmall: boolean },
     ready: (engine: Engine) => void,
   ) {
     this.#worker = worker
     this.meters = meters
     this.#log = log
+    this.#isSmall = isSmall
     log.attach((event) => this.#tell({ type: 'event', event }))
     worker.on('message', (message: FromEngine) => this.#received(message, ready))
     worker.on('error', (error) => this.#fail(error))
@@ -77,8 +81,8 @@ class ThreadedEngine implements Engine {
 
   connect(): Channel {
     const [near, far] = portEnds()
-    this.#tell({ type: 'connect', end: far })
-    return new PortChannel(near)
+    this.#tell({ type: 'connect', end: far, isSmall: this.#isSmall })
+    return this.#isSmall ? new ReclaimingChannel(near) : new PortChannel(near)
   }
 
   admit(port: MessagePort): void {

@@ -26,7 +26,7 @@ const RECEIVED_BYTES = 4 * MEBIBYTE
 /**
  * Frees the buffers that sockets and large payloads leave behind. A collection of the young generation takes about
  * 1 ms. A full one takes 10 to 40 ms and happens a few times in the life of a process. It changes V8 flags for a moment,
- * so use it only in a process that runs nothing but a node.
+ * so use it only in a process that runs nothing but a node, or has little memory.
  */
 export class BufferReclaimer {
   readonly #collect: (what: Collection) => void

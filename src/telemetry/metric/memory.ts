@@ -10,7 +10,7 @@ import { BUCKET_COUNT } from './buckets.ts'
 import { METRIC_LIST, type Metric } from './catalogue.ts'
 
 /** The most series that one thread counts, those for `OTHER` included. */
-export const SERIES_LIMIT = 1600
+export const SERIES_LIMIT = 1700
 
 const VERSION = 0
 const METRIC = 1

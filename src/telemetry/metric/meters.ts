@@ -107,6 +107,8 @@ export class Meters {
   readonly #free: number[] = Array.from({ length: SERIES_LIMIT }, (_, record) => SERIES_LIMIT - 1 - record)
   readonly #usual = new Pool(800, 10_000)
   readonly #failures = new Pool(200, 1000)
+  /** Locks are often named after ids. Such names must neither take the series of others nor cause a warning. */
+  readonly #locks = new Pool(100, 10_000)
   /** Each series that was left out sets the mark of its hash. */
   #omitted: { readonly marks: Uint8Array; readonly meter: Meter; count: number } | undefined
   #families = 0
@@ -142,11 +144,12 @@ export class Meters {
 
   /** Ends the series of a name for which `has` is true, such as a deleted queue. */
   end(has: (family: Family, name: string) => boolean): void {
-    for (const pool of [this.#usual, this.#failures])
+    for (const pool of [this.#usual, this.#failures, this.#locks])
       for (const named of pool.named) if (has(named.family, named.name)) this.#remove(named)
   }
 
-  #poolOf({ isOfFailures }: Family): Pool {
+  #poolOf({ isOfFailures, labels }: Family): Pool {
+    if (labels.kind === 'lock' && !isOfFailures) return this.#locks
     return isOfFailures ? this.#failures : this.#usual
   }
 
@@ -179,7 +182,7 @@ export class Meters {
     if (candidate !== undefined) candidate.uses++
     else if (pool.candidates.size < CANDIDATE_LIMIT) pool.candidates.set(key, { family, name, uses: 1 })
     if (++pool.misses === pool.missesPerReview) this.#review(pool)
-    if (candidate === undefined) this.#omit(key)
+    if (candidate === undefined && pool !== this.#locks) this.#omit(key)
   }
 
   /** Estimates the number of different keys by linear counting, because a set of them would have no limit. */

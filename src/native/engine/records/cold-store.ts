@@ -112,6 +112,12 @@ export class SpareSlabs {
   isRoomy = false
   /** The size of all emptied slabs so far whose memory the next garbage collection returns to the operating system. */
   returnableBytes = 0
+  readonly #most: number
+
+  /** @param scale the part of the usual number of slabs that is kept */
+  constructor(scale = 1) {
+    this.#most = MOST_SLABS * scale
+  }
 
   /** The memory of the slabs that wait for their next use. */
   get size(): number {
@@ -133,7 +139,7 @@ export class SpareSlabs {
 
   /** Keeps the buffer of a slab that nobody may read any more, if it has the usual size and there is room. */
   keep({ buffer }: Uint8Array): void {
-    if (buffer.byteLength === SLAB_BYTES && this.#slabs.length < MOST_SLABS && !isReturnable(buffer))
+    if (buffer.byteLength === SLAB_BYTES && this.#slabs.length < this.#most && !isReturnable(buffer))
       this.#slabs.push(buffer)
   }
 

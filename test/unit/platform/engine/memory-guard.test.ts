@@ -117,6 +117,18 @@ test("writes only wait if the garbage of the application's thread fills the memo
   expect(budget).toMatchObject({ lacksRoom: false, isFull: false })
 })
 
+test("a small node collects the garbage of the application's thread before writes have to wait", async () => {
+  const { memory, guard, budget, pass } = modelled({ mayLeave: false })
+  guard.collectElsewhere = () => {
+    memory.live = 0
+  }
+  for (let second = 0; second < 40; second++) {
+    memory.live++
+    await pass(1000)
+    expect(budget.lacksRoom).toBe(false)
+  }
+})
+
 test('writes fail after two seconds without room, and wait again the next time', async () => {
   const { memory, budget, pass } = modelled({ mayLeave: false })
   const states: string[] = []

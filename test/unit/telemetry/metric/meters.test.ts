@@ -66,6 +66,19 @@ describe('Meters', () => {
     expect(Math.abs((of('troupe_series_omitted')[0]?.value ?? 0) - 5000)).toBeLessThan(100)
   })
 
+  test('locks with ever new names take no series from maps, and cause no warning', () => {
+    const memory = allocateMeters()
+    const meters = new Meters(memory)
+    const omitted: string[] = []
+    meters.onOmitted = (kind) => omitted.push(kind)
+    const of = (kind: string) => meters.family('troupe_operation_duration_seconds', { kind, operation: 'any' })
+    const locks = of('lock')
+    for (let order = 0; order < SERIES_LIMIT; order++) locks.of(`order-${order}`).record(1)
+    of('map').of('users').record(1)
+    expect([...readMeters(memory)].map(({ labels }) => labels[1])).toEqual(expect.arrayContaining(['users', OTHER]))
+    expect(omitted).toEqual([])
+  })
+
   test('when a queue is deleted, its metrics end, and those of the next queue in their place begin at 0', () => {
     const memory = allocateMeters()
     const meters = new Meters(memory)

@@ -55,7 +55,7 @@ const MOST_PARTS: number = (2 * SLAB_BYTES) / PART_BYTES
  * The checksums stay in memory, so that neither damaged nor misplaced nor outdated bytes are returned.
  */
 export class ColdFiles implements ColdStore, BlockRoom {
-  readonly spare: SpareSlabs = new SpareSlabs()
+  readonly spare: SpareSlabs
   isHurried = false
   readonly #disk: Disk
   readonly #files: (BlockFile | undefined)[] = []
@@ -75,9 +75,13 @@ export class ColdFiles implements ColdStore, BlockRoom {
   #isCompacting = false
   #isClosed = false
 
-  /** An empty store. Deletes the cold files and images of version 0.2.0, whose room the start may need. */
-  /** @param cacheScale the part of its usual size that the cache gets */
+  /**
+   * An empty store. Deletes the cold files and images of version 0.2.0, whose room the start may need.
+   *
+   * @param cacheScale the part of their usual sizes that the cache and the spare slabs get
+   */
   constructor(disk: Disk, time: PreloadPorts, cacheScale = 1) {
+    this.spare = new SpareSlabs(cacheScale)
     this.#cache = new BlockCache(MOST_PARTS, cacheScale)
     this.#disk = disk
     this.#preloads = new Preloads(time)

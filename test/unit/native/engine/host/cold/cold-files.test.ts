@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import { ColdFiles } from '../../../../../../src/native/engine/host/cold/cold-files.ts'
 import { catchDiskError } from '../../../../../../src/native/engine/host/disk-error.ts'
-import type { BlockId } from '../../../../../../src/native/engine/records/cold-store.ts'
+import { type BlockId, SLAB_BYTES } from '../../../../../../src/native/engine/records/cold-store.ts'
 import { VirtualDisk } from '../../../../../../src/testing/simulation/world/disk.ts'
 
 /** Reads take no time. */
@@ -241,4 +241,10 @@ test('a store that adopts a block of the previous process reuses the room before
   const id = store.adopt(kept)
   expect([store.adopt(kept), store.get(id, 3, SHAPE)]).toEqual([id, new Uint8Array(240).fill(5)])
   expect(() => store.adopt({ ...kept, checksums: kept.checksums.toReversed() })).toThrow(/damaged/)
+})
+
+test('a node with 256 MB keeps at most 8 MiB of spare slabs, which is half of its reserve', () => {
+  const { spare } = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }), STILL, 1 / 4)
+  for (let slab = 0; slab < 200; slab++) spare.keep(new Uint8Array(SLAB_BYTES))
+  expect(spare.size).toBe(8 * 2 ** 20)
 })
