@@ -111,7 +111,7 @@ test('a stand-by syncs its log once for several writes, also if the leader is no
   await grow(1)
   const { log } = required(scene.cluster.roster.site('n4' as NodeId).running, 'a running node')
   const commit = vi.spyOn(log, 'commit')
-  const users = scene.application().troupe.map(MAPS[1])
+  const users = scene.application().troupe.map(required(MAPS[1], 'a map'))
   for (const key of KEYS.slice(0, 100)) {
     await scene.settled(users.set(key, key))
     await scene.pass(11)
