@@ -123,24 +123,21 @@ async function misfitOf(replay: Replay, { head }: NamedRun): Promise<string | un
   const { definition, bug, divergence, failure, cancellation, values, open, calls } = replay
   const { version = 1 } = definition.options
   if (head.version > version) return `the run has version ${head.version}, but the code has only version ${version}`
-  if (bug !== undefined) return pausedBy(bug)
-  if (divergence !== undefined) return divergence.message
   const isSound = head.state === 'completed' || (head.state === 'waiting' && head.error.length === 0)
+  const waits = [...open.values()]
+  const mayHide = divergence?.details.recorded !== undefined || (isSound && waits.some(({ kind }) => kind === 'step'))
+  const found = bug ?? (mayHide ? await replay.probe() : undefined)
+  if (found !== undefined) return `the code would pause the run with "${String(found)}"`
+  if (divergence !== undefined) return divergence.message
   if (!isSound || cancellation !== undefined) return undefined
   if (failure !== undefined)
     return `the run has not failed, but the code throws "${messageOf(values.decodeError(failure.error))}"`
-  const hidden = [...open.values()].some(({ kind }) => kind === 'step') && (await replay.probe())
-  if (hidden !== false) return hidden && pausedBy(hidden)
-  if (open.size === 0 || [...open.values()].some(({ kind }) => kind !== 'signal')) return undefined
-  const awaited = [...open.keys()].map(callTitle)
+  if (waits.length === 0 || waits.some(({ kind }) => kind !== 'signal')) return undefined
+  const awaited = waits.map(({ key }) => callTitle(key))
   const unread = calls.inbox.unread.map(({ name }) => `signal '${name}'`)
   const [former] = head.state === 'waiting' ? head.waitsFor : unread
   if (former === undefined || head.waitsFor.some((wait) => awaited.includes(wait))) return undefined
   return `the run has waited for ${former}, but the code waits for ${awaited.join(', ')}: use \`run.version\` for new waits`
-}
-
-function pausedBy(bug: Error): string {
-  return `the code would pause the run with "${String(bug)}"`
 }
 
 async function* storedRuns(

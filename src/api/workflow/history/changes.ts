@@ -63,10 +63,11 @@ export function cancelledError(name: string, verb: 'cancelled' | 'killed'): Trou
   return new TroupeError('CANCELLED', `${name} was ${verb}`, { details: { state: verb } })
 }
 
-/** Cancels a run whose `timeout` has passed. Returns whether it has done that now. */
+/** Cancels a run whose `timeout` has passed. Returns whether it has done that now. A paused run waits for mended code. */
 export function cancelIfLate(draft: Draft, values: RunValues, at: WallMillis = draft.now): boolean {
   const { head, workflow, id } = draft
-  if (head === undefined || hasEnded(head) || head.timeout === 0 || at < head.startedAt + head.timeout) return false
+  if (head === undefined || hasEnded(head) || head.state === 'paused') return false
+  if (head.timeout === 0 || at < head.startedAt + head.timeout) return false
   const message = `run '${id}' of workflow '${workflow}' did not end within its \`timeout\` of ${head.timeout} ms`
   return draft.add({ type: 'cancel', error: values.encodeError(new TroupeError('TIMEOUT', message)) })
 }

@@ -33,6 +33,8 @@ export interface Reference extends LargeValue {
   readonly workflow: string
   readonly run: string
   readonly nonce: number
+  /** The `key` of an input, with which a fork or a retry asks for its place. */
+  readonly key?: string | undefined
 }
 
 /** Matches the keys of waits. */

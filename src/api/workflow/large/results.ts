@@ -56,7 +56,7 @@ export class LargeResults {
   }
 
   /** Returns the result or the next input of the run, or a reference to it. `nonce` names the history that will have it. */
-  async placeLast(bytes: Uint8Array, nonce: number): Promise<Uint8Array> {
+  async placeLast(bytes: Uint8Array, nonce: number, key?: () => string | undefined): Promise<Uint8Array> {
     const { store, holder } = this.#ports
     if (bytes.length <= RUN_VALUE_LIMIT_BYTES) return bytes
     const what = `the result or the next input of ${store.nameOf(holder.run)}`
@@ -66,7 +66,7 @@ export class LargeResults {
     const value = values.nameFor(bytes)
     const sweep = { ...holder, nonce, value, claim: undefined, writer: holder.nonce }
     await values.put(sweep, bytes, NO_OPTIONS, (send) => this.#repeat(what, send))
-    return encodeReference({ ...value, workflow: store.workflow, run: holder.run, nonce })
+    return encodeReference({ ...value, workflow: store.workflow, run: holder.run, nonce, key: key?.() })
   }
 
   async load(value: LargeValue): Promise<Uint8Array> {

@@ -9,7 +9,7 @@ import type { RunHistory } from '../history/history.ts'
 import type { SentSignal, Start } from '../history/mail.ts'
 import type { Replay } from '../replay/replay.ts'
 import { noAnswer, type RequestKind } from '../replay/requests.ts'
-import { enter, needsBreak, type RunHost, replayFor, takeBreak } from '../run/host.ts'
+import { enter, type RunHost, replayOf } from '../run/host.ts'
 
 export interface Asked extends SentSignal {
   readonly type: RequestKind
@@ -63,7 +63,7 @@ export async function answerQuery(host: RunHost, asked: Asked, draft: Draft, liv
   const { head, id } = draft
   if (head === undefined) throw notFound(host.store.nameOf(id))
   if (head.state === 'queued' || isTooNew(host, head)) throw notNow(host, asked, id, head)
-  const replay = live ?? (await replayOf(host, head, draft))
+  const replay = live ?? (await replayOf(host, { id, head, history: draft.history }))
   if (replay.divergence !== undefined) throw replay.divergence
   if (!replay.hasBegun) throw notNow(host, asked, id, head)
   return enter(host, id, () => replay.requests.consider('query', asked.name, asked.value))
@@ -71,16 +71,6 @@ export async function answerQuery(host: RunHost, asked: Asked, draft: Draft, liv
 
 export function isTooNew({ definition }: RunHost, { version }: Head): boolean {
   return version > (definition.options.version ?? 1)
-}
-
-async function replayOf(host: RunHost, head: Head, { id, history }: Draft): Promise<Replay> {
-  const { parts } = host
-  const replay = replayFor(host, { id, head, history })
-  while (replay.isBehind) {
-    await replay.advance()
-    if (needsBreak(replay, parts)) await takeBreak(parts)
-  }
-  return replay
 }
 
 function notNow(host: RunHost, { type, name }: Asked, id: string, head: Head): TroupeError {

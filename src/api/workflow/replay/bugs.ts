@@ -4,23 +4,12 @@ import { isTroupeError } from '../../../base/error.ts'
 import { type HistoryRecord, isOutcome, parseCall } from '../history/record.ts'
 import { hasCode, tried } from '../history/values.ts'
 
-const BUGS = [TypeError, ReferenceError, SyntaxError, RangeError]
+const BUGS = ['TypeError', 'ReferenceError', 'SyntaxError', 'RangeError']
 const LIMITS = ['TOO_LARGE', 'UNSERIALIZABLE'] as const
-
-/** Stands for the result of a step that has not run. Code that looks at it throws an error that is no bug. */
-export const NO_RESULT: unknown = new Proxy(
-  {},
-  {
-    get(_, name): undefined {
-      if (name !== 'then') throw new Error('the step has no result')
-    },
-  },
-)
 
 /** @param isUnderWay whether the run has something to lose, so that a limit or a wrong argument counts too */
 export function isBug(thrown: unknown, isUnderWay: boolean): thrown is Error {
-  const isRefusal = isUnderWay && hasCode(thrown, ...LIMITS, 'INVALID_ARGUMENT')
-  return isRefusal || BUGS.some((bug) => tried(() => thrown instanceof bug))
+  return (isUnderWay && hasCode(thrown, ...LIMITS, 'INVALID_ARGUMENT')) || isOf(thrown, BUGS)
 }
 
 /** The code gets an error of Troupe as a copy with its own stack, and the same `details`. */
@@ -30,7 +19,13 @@ export function identityOf(error: Error): object {
 
 /** Whether the last attempt of a step has ended with a mistake. A `TypeError` may come from `fetch`. */
 export function isBugOfStep(thrown: unknown, isUnderWay: boolean): boolean {
-  return (isUnderWay && hasCode(thrown, ...LIMITS)) || tried(() => thrown instanceof ReferenceError) === true
+  return (isUnderWay && hasCode(thrown, ...LIMITS)) || isOf(thrown, ['ReferenceError'])
+}
+
+/** Compares the names of classes, because an error may come from another realm, as those of Node.js do under Jest. */
+function isOf(thrown: unknown, classes: readonly string[]): boolean {
+  const parent: object | undefined = tried(() => Object.getPrototypeOf(thrown))
+  return parent !== undefined && (classes.includes(parent?.constructor?.name) || isOf(parent, classes))
 }
 
 /** Whether these records, which follow a bug, show that an earlier version has failed the run for it. */

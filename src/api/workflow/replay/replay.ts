@@ -36,9 +36,9 @@ import {
   recordOf,
   recordsOf,
 } from '../history/record.ts'
-import { derived, type RunValues } from '../history/values.ts'
+import { derived, type RunValues, tried } from '../history/values.ts'
 import { type Calls, NextInput, RunAccess } from './access.ts'
-import { identityOf, isBug, NO_RESULT, showsFailure } from './bugs.ts'
+import { identityOf, isBug, showsFailure } from './bugs.ts'
 import { Call, type CallDetails, type Work } from './call.ts'
 import { type InputPorts, storedInput } from './input.ts'
 import { OpenCalls } from './open-calls.ts'
@@ -50,8 +50,8 @@ import { Undoing } from './undoing.ts'
 
 /** Code that catches so many refusals after a cancellation would loop for ever. It is abandoned. */
 const MOST_REFUSALS = OPEN_CALLS_LIMIT
-/** How many steps in a row `probe` skips. */
-const PROBED_STEPS = 10
+/** How many calls in a row `probe` skips. */
+const PROBED_CALLS = 10
 const FIRST_TYPES: ReadonlySet<string> = new Set(['fork', 'ask', 'permit', 'spawn'])
 
 /**
@@ -76,7 +76,7 @@ type State =
 
 export interface ReplayPorts extends InputPorts {
   readonly id: string
-  readonly head: Pick<Head, 'version' | 'seed' | 'nonce'> & InputPorts['head']
+  readonly head: Pick<Head, 'version' | 'seed' | 'nonce' | 'startedAt'> & InputPorts['head']
   /** Resolves when all promises that can settle by themselves have done so. */
   readonly settled: () => Promise<void>
   /** Calls the code in an async context of its own. */
@@ -162,6 +162,12 @@ export class Replay implements Calls {
 
   get isLong(): boolean {
     return this.#length.steps >= LONG_HISTORY.steps || this.#length.bytes >= LONG_HISTORY.bytes
+  }
+
+  /** Whether the code has got an outcome or a signal, or the run has continued as new. */
+  get isUnderWay(): boolean {
+    const { history, head } = this.#ports
+    return this.#length.steps > 0 || Number(history.records[0]?.at) > head.startedAt
   }
 
   get hasCodeEnded(): boolean {
@@ -266,20 +272,31 @@ export class Replay implements Calls {
     assert(name !== 'undone' || !this.undoing.scopes.has(this.#root), 'an undone run has no step left to undo')
     if (name === 'running' && this.open.size === 0 && !this.undoing.isStuck)
       this.#stray('awaits something other than the run')
-    if (this.divergence?.details.recorded !== undefined) await this.#explain(this.divergence)
   }
 
-  /** Lets the code go on without executing its steps, because a `catch` or `finally` may hold a bug back. Returns that bug. */
+  /**
+   * Returns the bug that a `catch` or `finally` holds back, and leaves this replay unusable. The code goes on without
+   * executing its calls. Meanwhile new errors get no stack, so one of this realm with a stack is older.
+   */
   async probe(): Promise<Error | undefined> {
+    const results = recordsOf(this.#ports.history.records.slice(this.position), 'done')
+    const resultOf = ({ key }: Call): unknown =>
+      this.values.decode(
+        required(
+          results.find(({ call }) => call === key),
+          'a result',
+        ).value,
+      )
+    const limit: unknown = Reflect.get(Error, 'stackTraceLimit')
+    Reflect.set(Error, 'stackTraceLimit', undefined)
     this.#activity = 'activation'
-    for (let round = 0; round < PROBED_STEPS && !this.hasCodeEnded; round++) {
-      for (const call of this.open.values()) if (call.kind === 'step') this.#close(call).resolve(NO_RESULT)
+    for (let round = 0; round < PROBED_CALLS && !this.hasCodeEnded; round++) {
+      for (const call of this.open.values()) this.#close(call).resolve(tried(() => resultOf(call)))
       await this.#ports.settled()
     }
-    const { bug } = this
     this.#activity = 'idle'
-    this.bug = undefined
-    return bug
+    if (limit !== undefined) Reflect.set(Error, 'stackTraceLimit', limit)
+    return this.bug instanceof Error && this.bug.stack !== undefined ? this.bug : undefined
   }
 
   load(value: LargeValue): Promise<Uint8Array> {
@@ -417,7 +434,9 @@ export class Replay implements Calls {
       this.#owe({ type: 'race', id: ++this.#races, members: this.values.encodeOwn(members) })
   }
 
-  answered(answer: NewRecord<'answer'>): void {
+  /** A bug in an update that has succeeded before would leave the code with a wrong state. */
+  answered(answer: NewRecord<'answer'>, thrown: unknown): void {
+    if (answer.isError && this.#ports.history.find(answer)?.isError === false) this.#pausesAt(thrown)
     if (this.#activity === 'activation') this.#owe(answer)
     else if (!this.hasCodeEnded) this.#stray(`has awaited something other than the run for update '${answer.name}'`)
   }
@@ -640,7 +659,7 @@ export class Replay implements Calls {
   #pausesAt(error: unknown): boolean {
     const { history } = this.#ports
     if (this.hasCodeEnded || this.cancellation !== undefined || this.#activity === 'idle') return false
-    if (!isBug(error, this.#length.steps > 0) || this.#storedErrors.has(identityOf(error))) return false
+    if (!isBug(error, this.isUnderWay) || this.#storedErrors.has(identityOf(error))) return false
     if (history.rules < RULES_0_6 && showsFailure(history.records.slice(this.position))) return false
     this.#pause(error)
     return true
@@ -754,13 +773,6 @@ export class Replay implements Calls {
       `the history has ${recorded}, but the code ${instead}: restore the former steps, and use \`run.version\` for new ones`,
       { details: { recorded, requested } },
     )
-  }
-
-  /** Names the bug that has led the code to other steps than those of the history. */
-  async #explain({ message, details }: TroupeError): Promise<void> {
-    const bug = this.hasCodeEnded ? undefined : await this.probe()
-    const found = `${message.slice(0, message.lastIndexOf(': restore'))}, and then throws "${String(bug)}": mend that error`
-    if (bug !== undefined) this.divergence = new TroupeError('DIVERGED', found, { details })
   }
 
   #stray(what: string, remedy = 'await only calls of `run`, and move other work into steps'): void {

@@ -23,7 +23,7 @@ export interface RequestPorts {
   readonly name: string
   /** Calls code that must not use its run. */
   read<Result>(look: () => Result): Result
-  answered(answer: NewRecord<'answer'>): void
+  answered(answer: NewRecord<'answer'>, thrown: unknown): void
 }
 
 export class Requests {
@@ -90,7 +90,7 @@ export class Requests {
 
   async #answer(update: NewRecord<'update'>, { answer }: Handler): Promise<void> {
     const { values } = this.#ports
-    let end: End
+    let end: End & { readonly error?: unknown }
     this.unanswered++
     try {
       const result = await answer(values.decode(update.value) as never)
@@ -99,10 +99,10 @@ export class Requests {
       // Its code would say that the update was refused, or can be sent again.
       const isOfTroupe = hasCode(error) && !hasCode(error, 'CANCELLED')
       const thrown = isOfTroupe ? handlerFailure(`update '${update.name}' of ${this.#ports.name}`, error) : error
-      end = { state: 'failed', value: values.encodeError(thrown) }
+      end = { state: 'failed', value: values.encodeError(thrown), error }
     }
     this.unanswered--
-    this.#ports.answered(answerRecord(update, end))
+    this.#ports.answered(answerRecord(update, end), end.error)
   }
 
   #unhandled(title: string): TroupeError {

@@ -10,7 +10,7 @@ import { sizeOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
 import { RUN_TICKET, type RunHistory } from '../history/history.ts'
-import { type HistoryRecord, type NewRecord, RULES_VERSION, recordsOf } from '../history/record.ts'
+import { type HistoryRecord, type NewRecord, RULES_VERSION, recordsOf, referenceIn } from '../history/record.ts'
 import { type RunValues, tried } from '../history/values.ts'
 import { answerRecord, noAnswer } from '../replay/requests.ts'
 
@@ -23,11 +23,16 @@ const RECENT_MS: Millis = 60_000
 const ANSWER_BYTES = 256 * 1024
 
 /** Names the gates that a run or its steps pass: first that of its key, so that a busy key holds no common place. */
-export function gatesOf({ options }: WorkflowDefinition, kind: 'runs' | 'steps', input: () => unknown): string[] {
+export function gatesOf(
+  { options }: WorkflowDefinition,
+  kind: 'runs' | 'steps',
+  input: () => unknown,
+  known?: string,
+): string[] {
   const limits = options[kind]
   const gates = isLimit(limits) ? [kind] : []
   if (!isLimit(limits?.perKey)) return gates
-  const key = options.key?.(input() as never) as string
+  const key = known ?? (options.key?.(input() as never) as string)
   checkLabel('the `key` of a run', key)
   return [`${kind} ${key}`, ...gates]
 }
@@ -82,11 +87,11 @@ function isInLine(draft: Draft): boolean {
 
 /** A run whose `key` throws fails with that error. */
 function joinLine(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
-  const input = (): unknown =>
-    values.decode((draft.history.find({ type: 'start' }) ?? recordsOf(draft.records, 'start')[0])?.value ?? NO_BYTES)
+  const { value = NO_BYTES } = draft.history.find({ type: 'start' }) ?? recordsOf(draft.records, 'start')[0] ?? {}
+  const [input, key] = [(): unknown => values.decode(value), referenceIn(value)?.key]
   try {
-    gatesOf(definition, 'steps', input)
-    const gates = gatesOf(definition, 'runs', input)
+    gatesOf(definition, 'steps', input, key)
+    const gates = gatesOf(definition, 'runs', input, key)
     if (gates.length > 0) ask(draft, RUN_TICKET, { gates }, values)
   } catch (error) {
     draft.add({ type: 'cancel', error: values.encodeError(error) })

@@ -101,7 +101,7 @@ export class Execution {
   /** Whether a change of the whole run is being committed. */
   #isConcluding = false
   #hasWarned = false
-  /** The cause with which a bug pauses the run. */
+  /** The cause with which a bug or a divergence pauses the run. */
   #cause: unknown
   /** The next input or a large result: `'checking'` while it is checked and stored, then its stored form or its refusal. */
   #next: 'checking' | PromiseSettledResult<Uint8Array> | undefined
@@ -223,8 +223,8 @@ export class Execution {
     while (replay.isBehind && !this.isOver) {
       await replay.advance()
       if (needsBreak(replay, this.#host.parts)) await takeBreak(this.#host.parts)
-      if (replay.bug !== undefined && !replay.isBehind)
-        this.#cause ??= await explained(this.#host, replay, this.#head, this.history)
+      if ((replay.bug ?? replay.divergence) !== undefined && !replay.isBehind)
+        this.#cause = await explained(this.#host, replay, { id: this.#log.id, head: this.#head, history: this.history })
     }
     this.#isPumping = false
     if (this.isOver) return
@@ -236,8 +236,8 @@ export class Execution {
   }
 
   #act(): void {
-    const { bug, divergence = this.replay.refusedValue, ending, owed } = this.replay
-    const cause = bug === undefined ? divergence : this.#cause
+    const { bug, divergence, ending, owed } = this.replay
+    const cause = (bug ?? divergence) ? (this.#cause ?? divergence) : this.replay.refusedValue
     if (cause !== undefined) this.#pause(cause)
     if (cause !== undefined) return
     if (this.replay.rules.frozen?.beginsLate !== false) this.replay.calls.beginLate(this.#now())
@@ -277,7 +277,7 @@ export class Execution {
 
   #pausesAt(key: string, error: unknown): boolean {
     const call = this.replay.open.get(key)
-    const pauses = call?.kind === 'step' && !this.replay.stopOf(call) && isBugOfStep(error, this.history.steps > 0)
+    const pauses = call?.kind === 'step' && !this.replay.stopOf(call) && isBugOfStep(error, this.replay.isUnderWay)
     if (pauses) this.#halt('paused', error)
     return pauses
   }
@@ -556,7 +556,8 @@ export class Execution {
     const [{ results }, { nonce }] = [this.#ports, this.#head]
     if (!(ending instanceof NextInput)) return results.placeLast(ending.value, nonce)
     const input = await checkedInput(this.#host.definition, ending.input, this.replay.values, PAYLOAD_LIMIT_BYTES)
-    return results.placeLast(input, derived(this.replay.source, 'next'))
+    const key = (): string | undefined => keyOf(this.#host.definition, () => this.replay.values.decode(input))
+    return results.placeLast(input, derived(this.replay.source, 'next'), key)
   }
 
   #continue(input: Uint8Array): void {

@@ -41,11 +41,10 @@ export interface RunHost {
   broke(log: RunLog, error: unknown): void
 }
 
+export type ReplayedRun = Pick<ReplayPorts, 'id' | 'head' | 'history'> & Partial<ReplayPorts>
+
 /** Without further ports, the replay reports nothing. */
-export function replayFor(
-  { definition, store, parts }: RunHost,
-  ports: Pick<ReplayPorts, 'id' | 'head' | 'history'> & Partial<ReplayPorts>,
-): Replay {
+export function replayFor({ definition, store, parts }: RunHost, ports: ReplayedRun): Replay {
   return new Replay({
     definition,
     values: store.values.for(definition),
@@ -55,6 +54,20 @@ export function replayFor(
     load: (value) => new LargeValues(store).get({ run: ports.id, nonce: ports.head.nonce }, value, {}),
     ...ports,
   })
+}
+
+/** Replays a history up to a position, or to its end. */
+export async function replayOf(
+  host: RunHost,
+  run: ReplayedRun,
+  until: number = Number.POSITIVE_INFINITY,
+): Promise<Replay> {
+  const replay = replayFor(host, run)
+  while (replay.isBehind && replay.position < until) {
+    await replay.advance()
+    if (needsBreak(replay, host.parts)) await takeBreak(host.parts)
+  }
+  return replay
 }
 
 /** Resolves when all promises that can settle by themselves have done so. */

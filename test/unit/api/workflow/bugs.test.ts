@@ -1,8 +1,9 @@
 /** A mistake of the code pauses a run, and never undoes it. */
 
+import { runInNewContext } from 'node:vm'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { z } from 'zod'
-import { defineWorkflow, type WorkflowDefinition, type WorkflowRun } from '../../../../src/entry/index.ts'
+import { defineUpdate, defineWorkflow, type WorkflowDefinition, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { begunBy, writeAs } from './former.ts'
 import { all, never, Stage, statesOf } from './stage.ts'
 
@@ -52,6 +53,9 @@ test.each<[string, Part, object]>([
   ['a `ReferenceError`', () => raise(new ReferenceError('x'))(), { name: 'ReferenceError', message: 'x' }],
   ['a `SyntaxError`', () => JSON.parse('{'), { name: 'SyntaxError' }],
   ['a `RangeError`', () => Array(-1), { name: 'RangeError' }],
+  ['a subclass of a bug', raise(new (class Odd extends RangeError {})('x')), { message: 'x' }],
+  ['a bug of another realm', () => runInNewContext('null.x'), { name: 'TypeError' }],
+  ['a bug of another realm in a step', (run) => run.step('s', () => runInNewContext('x')), { name: 'ReferenceError' }],
   ['a bug in a scope', (run) => run.scope(async () => typo()), { name: 'TypeError' }],
   ['a bug in a condition', (run) => run.until(() => typo() === 1), { name: 'TypeError' }],
   ["a step's last `ReferenceError`", (run) => run.step('s', raise(new ReferenceError('x'))), { message: 'x' }],
@@ -75,6 +79,7 @@ test.each<[string, Part, object]>([
 
 test.each<[string, Part]>([
   ['an `Error`', raise(new Error('no'))],
+  ['`null`', raise(null)],
   ['a `TypeError` that a step has stored', (run) => run.step('s', typo, ONCE)],
   [
     'a wrong argument that a step has stored',
@@ -89,6 +94,57 @@ test.each<[string, Part]>([
 test('a limit that the code meets before any step fails the run', async () => {
   const run = await stage.run(defineWorkflow('w', async (run) => run.progress('x'.repeat(20_000))))
   expect(await run.status()).toMatchObject({ state: 'failed', error: { code: 'TOO_LARGE' } })
+})
+
+test('a limit that the code meets at the beginning of a fresh history pauses the run', async () => {
+  const flow = defineWorkflow('w', async (run, isFresh: boolean) => {
+    if (isFresh) return run.progress('x'.repeat(20_000))
+    await run.step('charge', stage.effect('charge', 10))
+    return run.continueAsNew(true)
+  })
+  const run = await stage.run(flow, false)
+  await stage.world.pass(100)
+  expect(await run.status()).toMatchObject({ state: 'paused', error: { code: 'TOO_LARGE' } })
+})
+
+test('a bug in an update goes to its caller, and pauses the run if that update has succeeded before', async () => {
+  const add = defineUpdate<string, number>('add')
+  const cart = (check: (item: string) => unknown) =>
+    defineWorkflow('w', async (run) => {
+      const items: string[] = []
+      run.handle(add, (item) => {
+        check(item)
+        return items.push(item.trim())
+      })
+      await run.signal('pay')
+      return items
+    })
+  const first = stage.open(cart(fine))
+  const run = await stage.start(stage.open(), cart(fine))
+  await stage.tell(run.update(add, 'tea'))
+  await expect(stage.tell(run.update(add, null as never))).rejects.toBeInstanceOf(TypeError)
+  const faulty = await stage.replace(first, cart(typo))
+  await stage.tell(run.signal('pay'))
+  expect(await run.status()).toMatchObject({ state: 'paused', error: { name: 'TypeError' } })
+  await stage.replace(faulty, cart(fine))
+  expect(await stage.result(run)).toEqual(['tea'])
+})
+
+test('a paused run keeps the results of its children and the end of its sleeps', async () => {
+  const child = defineWorkflow('child', (run) => run.sleep(20_000).then(() => 'grown'))
+  const parent = (part: () => unknown) =>
+    defineWorkflow('w', async (run) => {
+      const calls = [run.child(child), run.signal('never', { timeout: 30_000, otherwise: 'late' })]
+      await run.signal('go')
+      part()
+      return Promise.all(calls)
+    })
+  stage.open(child)
+  const { run, deploy } = await reach(parent(typo))
+  await stage.world.pass(60_000)
+  expect(await statesOf(run)).toEqual(['paused'])
+  await deploy(parent(fine))
+  expect(await stage.result(run)).toEqual(['grown', 'late'])
 })
 
 test('a bug in a function of `run.race` undoes no loser', async () => {
@@ -112,12 +168,10 @@ test('the log names the class and the place of a bug, and not its text', async (
 })
 
 test('a cancellation undoes a paused run, and the end of its `timeout` does not', async () => {
-  const late = await reach(order(typo, { timeout: 5000 }))
-  await stage.tell(late.run.signal('later'))
-  await stage.tell(late.run.resume())
-  expect([await statesOf(late.run), stage.done]).toEqual([['paused'], ['charge']])
-  stage = new Stage()
-  const { run } = await reach(order(typo))
+  const { run } = await reach(order(typo, { timeout: 5000 }))
+  await stage.tell(run.signal('later'))
+  await stage.tell(run.resume())
+  expect([await statesOf(run), [...stage.done]]).toEqual([['paused'], ['charge']])
   await stage.tell(run.cancel())
   expect([await statesOf(run), stage.done]).toEqual([['cancelled'], ['charge', 'undo charge']])
 })
@@ -129,7 +183,8 @@ describe('with a step in `finally`', () => {
         inside()
         await run.step('pack', stage.effect('pack'))
       } finally {
-        await run.step('settle', stage.effect('settle'))
+        const result = await run.step('settle', stage.effect('settle'))
+        run.progress(result.length)
       }
       after()
       await run.sleep(60_000)
@@ -154,7 +209,10 @@ describe('with a step in `finally`', () => {
     const { run, deploy } = await reach(tidy(fine))
     await deploy(tidy(typo))
     await stage.world.pass(60_000)
-    expect((await run.status())?.error?.message).toMatch(/asks for step 'settle', and then throws "TypeError.*secret/)
+    expect((await run.status())?.error).toMatchObject({
+      name: 'TypeError',
+      message: expect.stringMatching(/'secret'\)$/),
+    })
     expect(JSON.stringify(stage.warnings)).not.toContain('secret')
     await deploy(tidy(fine))
     expect([await statesOf(run), stage.done]).toEqual([['completed'], ['charge', 'pack', 'settle', 'ship']])

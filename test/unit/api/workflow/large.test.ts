@@ -437,6 +437,7 @@ describe('the result or the next input of a run', () => {
         await run.signal('go')
         return shortly(input)
       },
+      { key: (input) => String(input[0]), runs: { perKey: { concurrency: 2 } } },
     )
     const first = stage.open(agent)
     const run = await stage.start(stage.open(), agent, filled(1, 0))

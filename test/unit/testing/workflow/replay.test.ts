@@ -106,6 +106,14 @@ test.each([
   expect(failure.split('\n')).toEqual(Array(2).fill(expect.stringMatching(/TypeError: .*'tone'/)))
 })
 
+test('a further step at the end fits, although the code needs its result', async () => {
+  const longer = orderWith(async (run) => {
+    await code(run)
+    return new Map().get(await step(run, 'look up')).name
+  })
+  expect(await replayRuns(saved, [longer])).toMatchObject({ ok: true })
+})
+
 test('a renamed step is not taken for a bug, although the code uses its result', async () => {
   const renamed = orderWith(async (run) => (await step(run, 'hold')).text.length)
   expect((await replayRuns(saved, [renamed])).failure).not.toContain('throws')
