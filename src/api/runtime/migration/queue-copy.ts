@@ -1,6 +1,8 @@
 /** Copies the queues of a frozen source with their messages and schedules, and reads them back. */
 
+import { TroupeError } from '../../../base/error.ts'
 import type { MovedItem, MovedMessage, MovedQueue, MovedWindow, ScheduleStatus } from '../../../contract/contract.ts'
+import { MOST_HOLDS } from '../../../contract/convention/hold.ts'
 import { workflowOfQueue } from '../../workflow/queue-name.ts'
 import { type Comparison, Digest, type Sum, spelled } from './digest.ts'
 import { withOrigin } from './origin.ts'
@@ -39,6 +41,8 @@ export async function pausesOf({ source, call }: MigrationPorts, paused: readonl
   for (const { name, held } of (await source.driver.queueAdmin.overview?.(call)) ?? []) {
     if (held === undefined) continue
     const { holds = [] } = await source.driver.queueAdmin.stats(name, call)
+    const rule = `a migration copies fewer than ${MOST_HOLDS.stats} holds of a queue, and '${name}' has at least so many: resume some keys`
+    if (holds.length >= MOST_HOLDS.stats) throw new TroupeError('TOO_LARGE', rule)
     const pausedKeys = holds.flatMap(({ key, until }) => (until === undefined ? key : []))
     pauses.set(name, { isPaused: paused.includes(name), pausedKeys })
   }
