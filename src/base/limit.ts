@@ -20,6 +20,8 @@ export const LOCK_SHARES: number = 2 ** 32 - 1
 export const LOCK_DELAY_LIMIT_MS = 86_400_000
 export const COMMAND_LIMIT_BYTES: number = 8 * 1024 * 1024
 export const VALUE_LIMIT_DEPTH = 128
+/** Version 0.5.0 stored one level more. Exports, imports and replays still take such values. */
+export const STORED_LIMIT_DEPTH = 129
 /** The most nodes of a cluster when it first starts. */
 export const MEMBERS_LIMIT = 64
 /** The most reads and changes of a transaction together. */

@@ -6,7 +6,7 @@ import { malformed } from '../binary/bytes.ts'
 import { DATE_PROTOTYPE, dateAt } from '../calendar/date.ts'
 import { isTroupeError, TroupeError } from '../error.ts'
 import { lazy } from '../lazy.ts'
-import { PAYLOAD_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../limit.ts'
+import { PAYLOAD_LIMIT_BYTES, STORED_LIMIT_DEPTH, VALUE_LIMIT_BYTES, VALUE_LIMIT_DEPTH } from '../limit.ts'
 import type { LossCheck } from './loss-check.ts'
 import { lossOf } from './lost-value.ts'
 import { NOT_SHORT, ShortDecoder, ShortEncoder } from './short-value.ts'
@@ -26,6 +26,14 @@ const TABLE = 2
 
 /** Replaces -0 while msgpackr encodes a value, because msgpackr turns -0 into 0. No application uses this number. */
 const STAND_IN = 2.134e-310
+
+const STORED = new WeakSet<object>()
+
+/** Marks a value that was stored before, so that it may have `STORED_LIMIT_DEPTH` levels when it is encoded again. */
+export function asStored(value: unknown): unknown {
+  if (typeof value === 'object' && value !== null) STORED.add(value)
+  return value
+}
 
 /** The part of a codec that writers need. */
 export interface Encoder {
@@ -142,7 +150,8 @@ export class ValueCodec {
       if (check.hasDoubts) this.#report(value)
       return tagged(MESSAGE_PACK, this.#pack(value), limit, pool)
     }
-    const table = new TableBuilder(value, limit, dateAt, this.#standIns)
+    const isNew = this.rules !== undefined && this.rules.isLenient !== true && !STORED.has(value as object)
+    const table = new TableBuilder(value, limit, isNew ? VALUE_LIMIT_DEPTH : STORED_LIMIT_DEPTH, dateAt, this.#standIns)
     this.#report(value)
     // Prefer the MessagePack format, which is the only one that the first version of Troupe reads.
     const plain = table.isPlain ? this.#packPlain(table) : undefined

@@ -82,6 +82,7 @@ export class TableBuilder implements ValueTable {
   readonly #dateOf: (time: number) => object
   readonly #standIns: StandIns | undefined
   readonly #size: ValueSize
+  readonly #levels: number
   readonly #listed: Listed[] = []
   readonly #indexes = new Map<object, number>()
   #isShared = false
@@ -91,7 +92,8 @@ export class TableBuilder implements ValueTable {
    * Lists the objects of a value. Throws `UNSERIALIZABLE` with the path of a part that cannot be stored, and
    * `TOO_LARGE`.
    */
-  constructor(value: unknown, limit: number, dateOf: (time: number) => object, standIns?: StandIns) {
+  constructor(value: unknown, limit: number, levels: number, dateOf: (time: number) => object, standIns?: StandIns) {
+    this.#levels = levels
     this.#dateOf = dateOf
     this.#standIns = standIns
     this.#size = new ValueSize(limit)
@@ -117,7 +119,7 @@ export class TableBuilder implements ValueTable {
       return [known]
     }
     const depth = (this.#listed[parent]?.depth ?? -1) + 1
-    if (depth >= VALUE_LIMIT_DEPTH) this.#refuse(`is nested more than ${VALUE_LIMIT_DEPTH} levels deep`, parent, step)
+    if (depth >= this.#levels) this.#refuse(`is nested more than ${VALUE_LIMIT_DEPTH} levels deep`, parent, step)
     const index = this.#listed.push({ value, parent, step, depth }) - 1
     this.#indexes.set(value, index)
     return [index]

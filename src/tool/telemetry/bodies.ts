@@ -1,9 +1,11 @@
 /** Reads the bodies of HTTP requests within one budget of memory (decision 143). */
 
 import type { IncomingMessage } from 'node:http'
+import { clearTimeout, setTimeout } from 'node:timers'
 import { gunzipSync } from 'node:zlib'
 import { badArgument, invalidArgument } from '../../base/argument.ts'
 import { messageOf, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
 import { measureJson } from '../../base/value/json.ts'
 import { memoryLimit } from '../../platform/engine/memory-guard.ts'
 
@@ -15,6 +17,8 @@ const [LEAST_BYTES, MOST_BYTES] = [8 * 2 ** 20, 256 * 2 ** 20]
 const SMALL_BYTES = 65_536
 /** What an array, an object or an item counts. Like a byte of the body, it takes about eight times as much. */
 const PART_BYTES = 12
+/** How long an upload may pause. A vanished client would keep its share, because some servers never end a request. */
+const PAUSE_MS: Millis = 30_000
 
 export interface BodyBudget {
   /** The bytes that bodies hold. All servers of a process count here, whichever thread they run in. */
@@ -39,15 +43,22 @@ export class Body {
   }
 
   /** Returns the body as the client has written it. Refuses it before it reads what has no room. */
-  readonly read = async (limit: number): Promise<Uint8Array> => {
+  readonly read = async (limit: number, pauseMs: Millis = PAUSE_MS): Promise<Uint8Array> => {
     const { 'content-length': declared = 0, 'content-encoding': encoding } = this.#incoming.headers
     this.#hold(Number(declared), limit)
     const chunks: Uint8Array[] = []
     let length = 0
-    for await (const chunk of this.#incoming as AsyncIterable<Uint8Array>) {
-      length += chunk.length
-      this.#hold(length, limit)
-      chunks.push(chunk)
+    const stall = (): unknown => this.#incoming.destroy(invalidArgument(`the body has paused for ${pauseMs} ms`))
+    const pause = setTimeout(stall, pauseMs).unref()
+    try {
+      for await (const chunk of this.#incoming as AsyncIterable<Uint8Array>) {
+        pause.refresh()
+        length += chunk.length
+        this.#hold(length, limit)
+        chunks.push(chunk)
+      }
+    } finally {
+      clearTimeout(pause)
     }
     const body = unpack(Buffer.concat(chunks), encoding, limit)
     const { parts, items } = measureJson(body.toString('latin1'))

@@ -90,7 +90,7 @@ function leaderlessSide(ports: SidePorts, identity: MapIdentity): Side {
   const write = identity.kind === 'paxos' ? writeRegister : writeEventual
   const map = mapOfKind(opener, identity)
   const stored = ({ value, revision, ttl }: Omit<KindEntry, 'key'>): Stored => ({
-    value: codec.encode(value),
+    value: codec.lenient.encode(value),
     revision,
     ...defined({ ttl }),
   })

@@ -54,8 +54,8 @@ export class RunValues {
   }
 
   /** Applies JSON's rules, if the workflow has them. */
-  convert(value: unknown): unknown {
-    return this.#values.convert(value)
+  convert(value: unknown, limit?: number): unknown {
+    return this.#values.convert(value, limit)
   }
 
   /** Encodes without rules, for Troupe's own records and hashes. */

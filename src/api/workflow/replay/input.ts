@@ -3,6 +3,7 @@
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
+import { asStored } from '../../../base/value/codec.ts'
 import { validate } from '../../data/schema.ts'
 import { failureRecord } from '../../message/failure-record.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
@@ -61,8 +62,8 @@ export async function again(
 ): Promise<Uint8Array> {
   try {
     // The code gets the output of the schema as it is, so JSON's rules apply only before.
-    const output = await valid(values.convert(values.decode(bytes)))
-    return values.for(undefined).encode(output, 'the output of a schema', limit)
+    const output = await valid(values.convert(values.decode(bytes), limit))
+    return values.for(undefined).encode(asStored(output), 'the output of a schema', limit)
   } catch (cause) {
     if (hasCode(cause)) throw cause
     throw new TroupeError('VALIDATION', `the schema has thrown for this value: ${failureRecord(cause).message}`)

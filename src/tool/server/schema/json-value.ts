@@ -4,8 +4,9 @@ import { badArgument, invalidArgument } from '../../../base/argument.ts'
 import { fromBase64, toBase64 } from '../../../base/binary/base64.ts'
 import { type DateValue, dateAt, parseTime } from '../../../base/calendar/date.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
-import { BODY_PARTS_LIMIT, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
+import { BODY_PARTS_LIMIT, STORED_LIMIT_DEPTH, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
 import { bigintText, readBigint } from '../../../base/value/bigint-text.ts'
+import { asStored } from '../../../base/value/codec.ts'
 import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
 import type { JsonValue } from './answer/basic.ts'
 
@@ -138,8 +139,6 @@ function jsonOf(value: unknown, above: Above, repeats: Repeats): JsonValue {
  */
 export function fromJson(json: JsonValue, place: Place = { above: [] }): unknown {
   if (typeof json !== 'object' || json === null) return json
-  if (place.above.length > VALUE_LIMIT_DEPTH)
-    throw invalidArgument(`a value is nested more than ${VALUE_LIMIT_DEPTH} levels deep`)
   if (Array.isArray(json)) return filled([] as unknown[], place, json, (array, part) => array.push(part))
   const [name = '', ...others] = Object.keys(json)
   const object = json as Readonly<Record<string, JsonValue>>
@@ -156,10 +155,12 @@ export function fromJson(json: JsonValue, place: Place = { above: [] }): unknown
 
 /** Like `fromJson`, for a file that a user imports. */
 export function fromExport(json: JsonValue): unknown {
-  return fromJson(json, { above: [], isExport: true })
+  return asStored(fromJson(json, { above: [], isExport: true }))
 }
 
 function inside(place: Place, container: object): Place {
+  if (place.above.length >= (place.isExport ? STORED_LIMIT_DEPTH : VALUE_LIMIT_DEPTH))
+    throw invalidArgument(`a value is nested more than ${VALUE_LIMIT_DEPTH} levels deep`)
   return { ...place, above: [...place.above, container] }
 }
 

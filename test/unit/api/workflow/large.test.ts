@@ -427,6 +427,14 @@ describe('the result or the next input of a run', () => {
     expect(await stage.result(run)).toBe(`${LARGE} × 7`)
   })
 
+  test("may follow JSON's rules", { tags: 'long' }, async () => {
+    const stage = new Stage()
+    const code = async (run: WorkflowRun, input: string): Promise<unknown> =>
+      input === '' ? run.continueAsNew('x'.repeat(LARGE)) : input.length
+    const agent = defineWorkflow('agent', code, { values: 'json' })
+    expect(await stage.result(await stage.start(stage.open(agent), agent, ''))).toBe(LARGE)
+  })
+
   test('begins the next history, also in a replay and a fork, and goes with it', async () => {
     const stage = new Stage()
     const agent = defineWorkflow(

@@ -71,3 +71,11 @@ test('a body may have only as many items as the memory allows, but any number of
   expect((await send(smallBudget(), Buffer.from(items).fill('"', 0, 1))).length).toBe(items.length)
   expect((await send({ used: new Int32Array(1), bytes: 16 * MIB }, items)).length).toBe(items.length)
 })
+
+test('an upload that stalls loses its connection, so that it cannot keep its share', async () => {
+  const client = Object.assign(new PassThrough(), { headers: { 'content-length': 5 * MIB } })
+  client.write(plain)
+  const body = new Body(client as unknown as IncomingMessage, smallBudget())
+  await expect(body.read(6 * MIB, 1)).rejects.toThrow('the body has paused')
+  expect(client.destroyed).toBe(true)
+})

@@ -78,7 +78,7 @@ describe('a value as JSON', () => {
     ['{"$error":{"name":1}}', '$error must be'],
     ['{"$circular":3}', '$circular must be'],
     ['[1,', 'not JSON'],
-    [`${'['.repeat(200)}${']'.repeat(200)}`, 'levels'],
+    [`${'['.repeat(129)}${']'.repeat(129)}`, 'levels'],
   ])('%s is refused with the rule', (text, rule) => {
     expect(() => fromJson(parseJson(text))).toThrow(rule)
   })

@@ -5,6 +5,7 @@ import { required } from '../../../../../../src/base/assert.ts'
 import { IMPORT_COMMANDS } from '../../../../../../src/tool/cli/command/transfer/import-commands.ts'
 import { readRecords } from '../../../../../../src/tool/cli/command/transfer/import-source.ts'
 import { parseCommandLine } from '../../../../../../src/tool/cli/line/command-line.ts'
+import { FakeTerminal } from '../../fake-terminal.ts'
 
 /** Returns the number of records in each batch. */
 async function batchesOf(kind: string, text: string, ...options: readonly string[]): Promise<readonly number[]> {
@@ -52,4 +53,15 @@ test.each([
 
 test('a message can have a text with millions of escapes', { tags: 'long' }, async () => {
   expect(await batchesOf('queue', `[{"value":["${'\\n'.repeat(9_000_000)}",1234567890123456]}]`)).toContain(1)
+})
+
+test('a value with the 129 levels that version 0.5.0 stored is imported and exported, but no deeper one', async () => {
+  const record = (levels: number): string => `{"key":"k","value":${'['.repeat(levels)}${']'.repeat(levels)}}`
+  const terminal = new FakeTerminal()
+  terminal.stdin = record(129)
+  expect(await terminal.run('import map m')).toBe(0)
+  expect([await terminal.run('export map m'), terminal.out]).toEqual([0, [record(129)]])
+  terminal.stdin = record(130)
+  await terminal.run('import map m')
+  expect(terminal.errors.join()).toContain('128 levels')
 })
