@@ -253,7 +253,8 @@ async function useKey(side: Side, draw: Draw): Promise<unknown> {
   const [key, what] = side.say(draw.of(...keysOf(side)), draw.of(undefined, undefined, 'waiting', 'dead', 'all'))
   if (what !== undefined) return queueAdmin.purgeKey?.(name, key, what, {})
   const stats = await queueAdmin.keyStats?.(name, key, {})
-  return [{ ...stats, consumers: undefined }, ...(await all(messages.peek(name, 'waiting', { limit: 2, key })))]
+  const lists = (['waiting', 'delayed'] as const).map((state) => all(messages.peek(name, state, { limit: 2, key })))
+  return [{ ...stats, consumers: undefined }, ...(await Promise.all(lists)).flat()]
 }
 
 function pauseKey(side: Side, draw: Draw): unknown {

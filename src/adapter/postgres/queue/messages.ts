@@ -37,6 +37,14 @@ const PEEK: Statement = {
   ) page ORDER BY id`,
   isWrite: false,
 }
+/** Reads only the indexes by key, which `id + 0` ensures. Each deletion of a run may search for its timers. */
+const PEEK_DELAYED: Statement = {
+  text: `SELECT ${COLUMNS} FROM (
+    SELECT * FROM @.messages WHERE queue = $1 AND key = @.short($5) AND state = 'delayed'
+    UNION ALL SELECT * FROM @.messages WHERE queue = $1 AND key = @.short($5) AND state = 'retrying'
+  ) own WHERE @.shown(state, due_at) = $2 AND id + 0 > $3 ORDER BY id + 0 LIMIT $4`,
+  isWrite: false,
+}
 const INSPECT: Statement = {
   text: `SELECT ${COLUMNS} FROM @.messages WHERE queue = $1 AND id = $2 AND state <> 'next'`,
   isWrite: false,
@@ -103,10 +111,11 @@ export class PostgresMessages implements Messages {
     state: Exclude<MessageState, 'done'>,
     { limit, after, key, ...call }: CallOptions & PeekRange,
   ): AsyncGenerator<InspectedMessage> {
+    const statement = key && state === 'delayed' ? PEEK_DELAYED : PEEK
     let last = after === undefined ? 0n : numberOf(after)
     for (let left = limit; left > 0; ) {
       const values = [queue, state, last, Math.min(left, PAGE), key === undefined ? null : bytesOf(key)]
-      const page = await this.#parts.database.query<MessageRow>(call, PEEK, values)
+      const page = await this.#parts.database.query<MessageRow>(call, statement, values)
       for (const row of page) yield this.#inspected(row)
       left -= page.length
       last = page.at(-1)?.id ?? last
