@@ -429,9 +429,12 @@ describe('the result or the next input of a run', () => {
 
   test("may follow JSON's rules", { tags: 'long' }, async () => {
     const stage = new Stage()
-    const code = async (run: WorkflowRun, input: string): Promise<unknown> =>
-      input === '' ? run.continueAsNew('x'.repeat(LARGE)) : input.length
-    const agent = defineWorkflow('agent', code, { values: 'json' })
+    const agent = defineWorkflow(
+      'agent',
+      async (run, input: string): Promise<unknown> =>
+        input === '' ? run.continueAsNew('x'.repeat(LARGE)) : input.length,
+      { values: 'json' },
+    )
     expect(await stage.result(await stage.start(stage.open(agent), agent, ''))).toBe(LARGE)
   })
 
