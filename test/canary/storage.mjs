@@ -101,8 +101,8 @@ export const STORAGE = [
   {
     name: 'repeat the revisions of register writes that a recovery has lost',
     file: 'native/engine/cluster/paxos/registers.js',
-    find: 'registers.promise(key, { round, proposer: 0 });',
-    replace: '',
+    find: 'floor: Math.max(first, floor + LATER) }; skipRounds(new Registers(store), acceptors.floor);',
+    replace: 'floor };',
     seeds: 30,
     options: ['--workload', 'backup', '--nodes', '3', '--faults', 'partition', '--seconds', '8'],
   },

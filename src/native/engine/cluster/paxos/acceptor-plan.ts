@@ -150,12 +150,13 @@ function worthOf(view: AcceptorView, list: List, voters: List): number {
 /**
  * Returns the acceptors after the loss of a majority; undefined if there was none. Members only leave when others have
  * their registers. So if most of the acceptors are no members, an operator has given them up for lost, and the others
- * go on with what they have. If none is left, other nodes begin without registers.
+ * go on with what they have. If none is left, the learners do. Without learners, other nodes begin without registers.
  */
-function survivorsOf(view: AcceptorView, { epoch, present, floor }: Acceptors): Acceptors | undefined {
+function survivorsOf(view: AcceptorView, { epoch, present, learners = [], floor }: Acceptors): Acceptors | undefined {
   const left = present.filter(({ node }) => view.members.includes(node))
   if (left.length * 2 > present.length) return
-  const survivors = left.length > 0 ? left : wantedAcceptors(view).wanted
+  const kept = learners.filter(({ node, life }) => view.members.includes(node) && lifeOf(view, node) === life)
+  const survivors = [left, kept].find(({ length }) => length > 0) ?? wantedAcceptors(view).wanted
   return survivors.length === 0 ? undefined : { epoch: epoch + 1, present: survivors, next: [], floor }
 }
 

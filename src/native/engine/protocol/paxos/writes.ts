@@ -142,7 +142,8 @@ export class RegisterWrites {
   #prepare(work: Work, now: Millis): void {
     const { acceptors, registers, proposer } = this.#ports
     if (acceptors === undefined) return
-    work.highest = Math.max(work.highest, work.skipped, registers.refusedRound(work.key)) + 1
+    // No scan has passed on the promises that earlier acceptors had erased. Only the floor of the epoch is above them.
+    work.highest = Math.max(work.highest, work.skipped, acceptors.floor, registers.refusedRound(work.key)) + 1
     work.ballot = { round: work.highest, proposer }
     work.promises = new Promises()
     work.isJoined = false

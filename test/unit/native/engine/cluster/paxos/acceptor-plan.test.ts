@@ -134,6 +134,13 @@ test('a keeper that leaves the lists of Paxos acceptors stays a learner, but not
   expect(nextAcceptors({ ...view, acceptors, members: nodes('n3', 'n4', 'n5') })).toEqual(stable(5, 'n3'))
 })
 
+test('after the loss of all Paxos acceptors, the learners go on without nodes that have no registers', () => {
+  const acceptors = { ...stable(4, 'n1', 'n2', 'n3'), learners: ['n4', 'n7'].map(acceptorOf) }
+  const left = nodes('n4', 'n5', 'n6')
+  const view = { acceptors, nodes: left, members: left, isLate: true, reports: reportsOf(left, 4) }
+  expect(names(nextAcceptors(view))).toBe('5: n4:4')
+})
+
 test('a voter that still copies the shards becomes no Paxos acceptor', () => {
   const [keepers, voters] = [nodes('n1', 'n2', 'n3'), nodes('n1', 'n2', 'n3', 'n4', 'n5')]
   const view = { acceptors: stable(1, ...keepers), nodes: voters, keepers, members, isLate: true }

@@ -22,6 +22,7 @@ testSeeds('Paxos registers stay linearizable while learners join the acceptors w
   for (const seed of seeds) {
     const run = new Run(seed, true)
     run.hasLearner = true
+    run.scene.isHurried = seed % 2 === 0
     run.execute()
     expect(checkLinearizable(run.history.operations), `seed ${seed}`).toMatchObject({ verdict: 'linearizable' })
   }

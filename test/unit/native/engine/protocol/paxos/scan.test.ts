@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { encodeState } from '../../../../../../src/native/engine/protocol/paxos/state.ts'
+import { encodeState, NO_BALLOT } from '../../../../../../src/native/engine/protocol/paxos/state.ts'
 import { GET, Scene, set, shown } from './scene.ts'
 
 const OLD = ['n1', 'n2', 'n3']
@@ -16,9 +16,9 @@ function withLearners(keys: readonly string[]): Scene {
 }
 
 /** Lets the new acceptors go on alone. Returns how many registers each old one has read. */
-function handOver(scene: Scene): readonly number[] {
+function handOver(scene: Scene, scanning: readonly string[] = OLD): readonly number[] {
   scene.configure(OLD, NEW)
-  const isScanned = (): boolean => OLD.every((node) => scene.core(node).scanned === scene.latest?.epoch)
+  const isScanned = (): boolean => scanning.every((node) => scene.core(node).scanned === scene.latest?.epoch)
   scene.run(5000, isScanned)
   expect(isScanned()).toBe(true)
   const counts = OLD.map((node) => scene.core(node).scannedCount)
@@ -42,16 +42,15 @@ test('a learner that has missed a change gets it, and most other registers are n
   expect(shown(scene.call('n4', 'm\x007', GET))).toBe('b')
 })
 
-test('a state that only a former acceptor has accepted does not replace a later write', () => {
-  const key = 'm\0k'
-  const scene = withLearners([key])
-  const [ballot, next] = [
-    { round: 50, proposer: 1 },
-    { round: 51, proposer: 1 },
-  ]
-  const state = encodeState({ revision: 50, value: new TextEncoder().encode('old'), marks: [ballot], dropped: 0 })
-  scene.core('n1').registers.accept(key, { ballot, next, state })
-  handOver(scene)
+const BALLOT = { round: 50, proposer: 1 }
+const UNCHOSEN = {
+  ballot: BALLOT,
+  next: { round: 51, proposer: 1 },
+  state: encodeState({ revision: 50, value: new TextEncoder().encode('old'), marks: [BALLOT], dropped: 0 }),
+}
+
+/** Writes a register without n1, and reads it with n1. */
+function readAfterWrite(scene: Scene, key: string): string {
   scene.site('n1').isCutOff = true
   expect(shown(scene.call('n4', key, set('new')))).toBe('written')
   scene.run(20)
@@ -59,5 +58,29 @@ test('a state that only a former acceptor has accepted does not replace a later 
   scene.site('n5').isCutOff = true
   scene.configure(['n1', 'n4', 'n5'])
   scene.run(20)
-  expect(shown(scene.call('n4', key, GET))).toBe('new')
+  return shown(scene.call('n4', key, GET))
+}
+
+test('a state that only a former acceptor has accepted does not replace a later write', () => {
+  const key = 'm\0k'
+  const scene = withLearners([key])
+  scene.core('n1').registers.accept(key, UNCHOSEN)
+  handOver(scene)
+  expect(readAfterWrite(scene, key)).toBe('new')
+})
+
+test('such a state does not replace a later write either if the promise for it was erased', () => {
+  const key = 'm\0k'
+  const scene = withLearners([])
+  scene.site('n2').isCutOff = true
+  scene.call('n3', key, set('a'))
+  scene.run(20)
+  scene.site('n2').isCutOff = false
+  scene.core('n2').registers.promise(key, UNCHOSEN.ballot)
+  scene.core('n2').registers.erase(key, NO_BALLOT)
+  scene.core('n1').registers.accept(key, UNCHOSEN)
+  scene.site('n1').isCutOff = true
+  handOver(scene, ['n2', 'n3'])
+  scene.site('n2').isCutOff = true
+  expect(readAfterWrite(scene, key)).toBe('new')
 })

@@ -60,6 +60,8 @@ export class Scene {
   print: ((line: string) => void) | undefined = undefined
   delayMs: readonly [number, number] = [1, 1]
   syncMs = 0
+  /** Whether scans behave as during a stop. */
+  isHurried = false
 
   constructor(seed: number, count: number) {
     this.random = new SeededRandom(seed)
@@ -110,6 +112,7 @@ export class Scene {
           })
         },
         isAlive: (node) => this.site(node).core !== undefined && !this.site(node).isCutOff && !site.isCutOff,
+        isHurried: () => this.isHurried,
       },
       now,
     )
