@@ -132,6 +132,8 @@ export class Replay implements Calls {
   #random: SeededRandom | undefined
   /** Whether the next record has ended a wait already. */
   #isLookingAhead = false
+  /** After a retry, outcomes keep their recorded order: a deadline must not overtake the saved ones. */
+  #isRetried = false
   #isCancelled = false
   #races = 0
   #input = NO_BYTES
@@ -232,9 +234,10 @@ export class Replay implements Calls {
     const record = required(this.#ports.history.records[this.position], 'the next record of a replay')
     const isEvent = isCounted(record) || record.type === 'cancel'
     if (isEvent && !record.isFormer) this.oweDeadlines()
+    this.#isRetried ||= record.type === 'retried'
     if (record.type === 'wait') this.calls.announced.add(record.call)
     // A signal counts only when a call takes it, and the record of a wait that has ended only tells people of that.
-    const isNews = record.type !== 'signal' && (!isOutcome(record) || this.calls.get(record.call) !== undefined)
+    const isNews = isOutcome(record) ? !this.#isRetried && this.calls.get(record.call) : record.type !== 'signal'
     const due = (isEvent && isNews) || this.#isLookingAhead ? this.#dueBefore(record) : undefined
     this.#isLookingAhead = due !== undefined
     if (due === undefined) this.position++

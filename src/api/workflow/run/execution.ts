@@ -252,7 +252,7 @@ export class Execution {
       const survey: Survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
       if (this.#isLate(survey) || this.#hasStaleTickets()) return
       for (const call of this.replay.open.values())
-        if (saved === undefined || saved.call === call.key || call.isWait || call.isBusy) this.#serve(call, survey)
+        if (saved === undefined || saved.call === call.key || call.isBusy) this.#serve(call, survey)
       if (survey.due !== undefined) this.#expire(survey.due, survey)
       this.#arm(survey)
       this.#report(survey)

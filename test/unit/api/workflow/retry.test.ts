@@ -322,6 +322,22 @@ test('a step that has finished late gets a new key, because its debt has undone 
   expect(stage.done).toEqual(['a', 'undo a', "a'"])
 })
 
+test('a sleep that ends while an undone step runs again does not give its branch the result of another', async () => {
+  const branch = async (run: WorkflowRun, item: string, sleep: number): Promise<string> => {
+    const reserve = () => stage.world.sleep(item === 'a' ? 1 : down.size > 0 ? 2 : 100)
+    await run.step('reserve', reserve, { undo: () => {} })
+    await run.sleep(sleep)
+    return run.step('ship', () => item)
+  }
+  const run = await failed(async (run) => {
+    const shipped = await Promise.all([branch(run, 'a', 30), branch(run, 'b', 10)])
+    await step(run, 'charge')
+    return shipped
+  })
+  await retry()
+  expect(await stage.result(run)).toEqual(['a', 'b'])
+})
+
 testSeeds(
   'one retry finishes parallel branches that share names, and each effect stays exactly once',
   100,
