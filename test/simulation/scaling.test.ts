@@ -300,14 +300,15 @@ test('a stand-by takes the vote of a crashed node at once, so another node may c
 })
 
 test('a cluster shrinks to any one of its nodes, and grows again', async () => {
-  const { scene, fleet, stop, rest, members, problems } = await begin('automatic', 4)
+  const { scene, fleet, start, stop, rest, members, problems } = await begin('automatic', 4)
   for (const node of [N1, N2, N3]) {
     await stop(node)
     expect(await problems()).toEqual([])
   }
   await rest(330_000)
   expect(members()).toEqual([N4])
-  for (const node of [N1, undefined]) fleet.start(node)
+  fleet.start(N1)
+  await start()
   await rest()
   fleet.kill(N4)
   // The shards may have their leaders before the meta group has one.
