@@ -18,6 +18,8 @@ import { type Ballot, compareBallots, promisedWith } from './state.ts'
 const [AT_ONCE, PART_KEYS] = [512, 16]
 /** How long a scan waits for a new acceptor that a majority does not need. */
 const PATIENCE_MS: Millis = 10_000
+/** How often a part must differ before it is written again. One write that is under way makes it differ for a moment. */
+const LOOKS = 4
 
 export interface ScanPorts extends Pick<ProposerPorts, 'registers' | 'nextId' | 'send'> {
   now(): Millis
@@ -51,6 +53,7 @@ export class Scan {
   /** The new acceptors that have answered each comparison in time. */
   #awaited: readonly Acceptor[]
   #comparison: Comparison | undefined
+  #looks = 0
   #underWay = 0
   #isStopped = false
 
@@ -115,7 +118,8 @@ export class Scan {
       const isSame = (life: number): boolean => isSamePart(own, answers.get(life), part)
       return !isMajority(this.#next, isSame) || !(isHurried || this.#awaited.every(({ life }) => isSame(life)))
     })
-    this.#copyBatch(isHurried ? this.#read : this.#rewrite)
+    if (!isHurried && ++this.#looks < LOOKS) this.proceed()
+    else this.#copyBatch(isHurried ? this.#read : this.#rewrite)
   }
 
   #copyBatch(copy: (key: string, promised: Ballot) => void): void {
