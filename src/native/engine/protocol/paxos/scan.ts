@@ -17,7 +17,7 @@ import { type Ballot, compareBallots, promisedWith } from './state.ts'
 /** About how many registers a scan copies between two comparisons, and how many a part has. */
 const [AT_ONCE, PART_KEYS] = [512, 16]
 /** How long a scan waits for a new acceptor that a majority does not need. */
-const PATIENCE_MS: Millis = 10_000
+const COMPARISON_TIMEOUT_MS: Millis = 10_000
 /** How often a part must differ before it is written again. One write that is under way makes it differ for a moment. */
 const LOOKS = 4
 
@@ -100,7 +100,7 @@ export class Scan {
     const { id, answers, begunAt, sentAt } = comparison
     const [now, isHurried] = [ports.now(), ports.isHurried?.() === true]
     const has = (life: number): boolean => answers.has(life)
-    const isLate = now - begunAt >= (isHurried ? TIMEOUTS.firstMs : PATIENCE_MS)
+    const isLate = now - begunAt >= (isHurried ? TIMEOUTS.firstMs : COMPARISON_TIMEOUT_MS)
     const mayEnd = isLate || this.#awaited.every(({ node, life }) => has(life) || !ports.isAlive(node))
     if (mayEnd && isMajority(this.#next, has)) this.#compared(answers, isHurried)
     else if (now - sentAt >= Math.max(TIMEOUTS.firstMs, sentAt - begunAt)) {
