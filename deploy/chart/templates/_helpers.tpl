@@ -64,7 +64,7 @@ all pods, so a new pod finds the cluster wherever it runs.
 - { name: TROUPE_HTTP, value: "0.0.0.0:7480" }
 - { name: TROUPE_DATA_DIR, value: /data }
 - { name: TROUPE_SECRET_FILE, value: /run/troupe/cluster/secret }
-# This name does not begin with TROUPE_, because an image of version 0.4.0 refuses such a variable if it is unknown.
+# This name does not begin with TROUPE_, because it is no option of Troupe.
 - { name: POD_STOP_TIMEOUT, value: "{{ sub .Values.terminationGracePeriodSeconds (add 10 (include "troupe.preStopSeconds" .)) }}s" }
 {{- if eq .Values.roles "manual" }}
 # A pod never starts without its volume, so an empty directory is a new disk.

@@ -38,7 +38,7 @@ export interface ShardMeasures {
   readonly commitIndex: number
   /** The entries of the log that no snapshot has replaced yet. */
   readonly logEntries: number
-  /** The transactions that hold keys of the shard, and the writes that wait for them. Older nodes do not report it. */
+  /** The transactions that hold keys of the shard, and the writes that wait for them. */
   readonly intents?: number
 }
 
@@ -53,10 +53,10 @@ export interface NodeMeasures {
   readonly queues: readonly QueueMeasures[]
   /** All queues that are not in `queues`, counted together. */
   readonly otherQueues: QueueCounts
-  /** How many queues are not in `queues`. Older nodes do not report it. */
+  /** How many queues are not in `queues`. */
   readonly omittedQueues?: number
   /** The consumer groups that are furthest behind, named as `topic/group`. Other nodes may lead their partitions. */
   readonly groups: readonly string[]
-  /** How many consumer groups are not in `groups`. Older nodes do not report it. */
+  /** How many consumer groups are not in `groups`. */
   readonly omittedGroups?: number
 }

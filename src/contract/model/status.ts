@@ -24,7 +24,7 @@ export interface ClusterStatus {
   readonly members: readonly MemberStatus[]
   /**
    * Counts the changes of the members: nodes with the same number list the same members. Undefined for drivers without
-   * nodes, and from nodes of earlier versions.
+   * nodes.
    */
   readonly membersVersion?: number
   /**
@@ -36,7 +36,7 @@ export interface ClusterStatus {
   readonly groups: readonly GroupStatus[]
   /**
    * The calls that succeed at the answering node. Ask a node on each side of a cut network. Undefined for drivers
-   * without nodes, and from nodes of earlier versions.
+   * without nodes.
    */
   readonly accepts?: Acceptance
   /**
@@ -146,7 +146,7 @@ export interface GroupStatus {
   readonly term: number
   /** The nodes that hold a replica of the group. */
   readonly replicas: readonly string[]
-  /** The nodes that vote at present. Undefined if these are the `replicas`, and from nodes of earlier versions. */
+  /** The nodes that vote at present. Undefined if these are the `replicas`. */
   readonly voters?: readonly string[]
   /** Set while the group has no majority: the nodes that are up, and have its data. */
   readonly survivors?: readonly string[]

@@ -19,10 +19,10 @@ export interface NodeFacts {
   readonly roundTrips: Readonly<Record<string, Millis | undefined>>
   /**
    * How long a write of the farthest healthy node would take if this node led. Absent while the node is not ready or reaches
-   * too few voters, and before version 0.5.0.
+   * too few voters.
    */
   readonly scoreMs?: Millis
-  /** The time of the shards that the node leads. Undefined if it leads none, or runs a version before 0.4.0. */
+  /** The time of the shards that the node leads. Undefined if it leads none. */
   readonly clusterTime?: {
     /** The least by which the calendar of a shard is ahead of the node's clock. */
     readonly leastAheadMs: Millis
@@ -41,7 +41,7 @@ export interface NodeFacts {
   readonly memoryLimitBytes: number
   /**
    * Whether the node refuses writes for lack of memory, or is about to. `memoryBytes` does not tell, because a process keeps
-   * freed memory for new data. Absent if the node has an older version.
+   * freed memory for new data.
    */
   readonly isMemoryShort?: boolean
   /** The directory with the node's data; undefined if the node keeps its data in memory. */
@@ -50,11 +50,11 @@ export interface NodeFacts {
   readonly disk?: DiskFacts
   /** The keys with the most calls during the sample, the busiest first. Empty without a sample. */
   readonly busyKeys: readonly BusyKey[]
-  /** The calls of keys a second during the sample, by shard. Absent without a sample, and on a node of an older version. */
+  /** The calls of keys a second during the sample, by shard. Absent without a sample. */
   readonly shardRates?: Readonly<Record<string, number>>
   /** How often somebody sent back the dead letters of a queue in the last ten minutes. */
   readonly redrives: Readonly<Record<string, number>>
-  /** The certificates of the node and of its authorities. Absent without TLS, and on a node of an older version. */
+  /** The certificates of the node and of its authorities. Absent without TLS. */
   readonly certificates?: readonly CertificateFacts[]
   /**
    * The nodes, and the number of clients, whose connections use the former secret, while the cluster changes its
