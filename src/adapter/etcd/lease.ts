@@ -2,8 +2,9 @@
 
 import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
-import { ignoring, TroupeError } from '../../base/error.ts'
+import { ignoring } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { HeldLease } from '../../call/held-lease.ts'
 import type { CallOptions, LeaseHold, Leases } from '../../contract/contract.ts'
 import { leaseEnded } from '../shared/errors.ts'
 import { grantRequest, leaseOf, leaseRequest, METHODS, putRequest } from './api.ts'
@@ -19,12 +20,7 @@ const REVOKE: CallOptions = { timeout: 2000 }
 export class EtcdLease {
   readonly id: bigint
   readonly #client: EtcdClient
-  readonly #ttl: Millis
-  readonly #onEnd: () => void
-  readonly #lost = new AbortController()
-  readonly #timer: NodeJS.Timeout
-  /** When the last successful renewal was sent. At the server, the `ttl` began later. */
-  #renewedAt: Millis
+  readonly #held: HeldLease
   #isRenewing = false
 
   /**
@@ -40,43 +36,43 @@ export class EtcdLease {
   ) {
     this.id = id
     this.#client = client
-    this.#ttl = ttl
-    this.#renewedAt = from
-    this.#onEnd = onEnd
-    this.#timer = setInterval(() => this.#check(), ttl / CHECKS)
+    const timer = setInterval(() => this.#check(), ttl / CHECKS)
+    const stop = (): void => {
+      clearInterval(timer)
+      onEnd()
+    }
+    this.#held = new HeldLease(performance, { ttl, margin: ttl / CHECKS, sentAt: from, onEnd: stop })
   }
 
   /** Aborts with `LEASE_LOST` before the lease can have ended at the server. */
   get lost(): AbortSignal {
-    return this.#lost.signal
+    return this.#held.signal
   }
 
   /** Ends the lease. Resolves even if the lease has ended already. */
   async end(options: CallOptions = REVOKE): Promise<void> {
-    clearInterval(this.#timer)
-    this.#onEnd()
+    this.#held.end()
     await this.#send(METHODS.revokeLease, options).catch(ignoring('LEASE_LOST'))
   }
 
   /** Ends the lease without waiting for the server. */
   async lose(why: string): Promise<void> {
-    this.#lost.abort(new TroupeError('LEASE_LOST', `the lease ${why}: stop the work that relies on it`))
+    this.#held.lose(why)
     await this.end().catch(() => {})
   }
 
   #check(): void {
     const now = performance.now()
-    const age = now - this.#renewedAt
-    const step = this.#ttl / CHECKS
-    if (age + step >= this.#ttl) void this.lose('could not be renewed within its `ttl`')
-    else if (age >= 2 * step && !this.#isRenewing) void this.#renew(now)
+    const { renewedAt, ttl } = this.#held
+    if (this.#held.hasRunOut(now)) void this.lose('could not be renewed within its `ttl`')
+    else if (now - renewedAt >= 2 * (ttl / CHECKS) && !this.#isRenewing) void this.#renew(now)
   }
 
   async #renew(sentAt: Millis): Promise<void> {
     this.#isRenewing = true
     try {
-      const { seconds } = leaseOf(await this.#send(METHODS.renewLease, { timeout: this.#ttl }))
-      if (seconds > 0) this.#renewedAt = sentAt
+      const { seconds } = leaseOf(await this.#send(METHODS.renewLease, { timeout: this.#held.ttl }))
+      if (seconds > 0) this.#held.renewed(sentAt)
       else await this.lose('has ended in etcd')
     } catch {
       // If the renewal fails, the next check tries again, or gives the lease up.

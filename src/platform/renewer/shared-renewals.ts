@@ -2,7 +2,7 @@
 
 import { hrtime } from 'node:process'
 import type { Clock, Millis } from '../../base/time.ts'
-import type { Renewals } from '../../native/client/route/renewer.ts'
+import type { Renewals } from '../../call/held-lease.ts'
 
 const CELL = { sentAt: 0, answeredAt: 1, renewerSentAt: 2, isEnded: 3 } as const
 const NANOS = 1e6

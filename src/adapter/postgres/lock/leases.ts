@@ -2,8 +2,8 @@
 
 import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
-import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import { HeldLease } from '../../../call/held-lease.ts'
 import { orAborted } from '../../../call/pause.ts'
 import type { AcquireOptions, CallOptions, Hold, LeaseHold, Leases } from '../../../contract/contract.ts'
 import type { SharedRenewals } from '../../../platform/renewer/shared-renewals.ts'
@@ -42,59 +42,20 @@ interface Grant {
 }
 
 /** A lock or lease that this process renews. */
-class RenewedLease {
-  readonly ttl: Millis
+class RenewedLease extends HeldLease {
   /**
    * Leases with a similar `ttl` have the same pace, and share their renewals. A lock that the renewer extends is
    * `CARRIED`: its terms grow while the server is slow, because losing it makes the server slower still.
    */
   readonly pace: number
-  readonly #lost = new AbortController()
-  /** Undefined if the renewer does not extend this lease. */
-  readonly #shared: SharedRenewals | undefined
-  /** When this thread sent its last successful renewal: at the server, the `ttl` began later. */
-  renewedAt: Millis
-  /** Until when this thread's own renewals last. */
-  endsAt: Millis
   /** Where the last poll has left the row; empty if that is unknown. */
   address = ''
-  #isEnded = false
 
+  /** @param shared undefined if the renewer does not extend this lease */
   constructor(ttl: Millis, { sentAt, term }: Grant, shared: SharedRenewals | undefined) {
-    this.ttl = ttl
+    super(performance, { ttl, margin: CHECK_MS, sentAt, endsAt: sentAt + term })
     this.pace = shared === undefined ? Math.floor(Math.log2(ttl)) : CARRIED
-    this.renewedAt = sentAt
-    this.endsAt = sentAt + term
-    this.#shared = shared
-  }
-
-  /** Compares the clock, because no timer has fired yet after a pause of the process. */
-  get lost(): AbortSignal {
-    const soon = performance.now() + CHECK_MS
-    const isOver =
-      !this.#isEnded &&
-      this.endsAt <= soon &&
-      (this.#shared === undefined || this.#shared.renewerSentAt + this.ttl <= soon)
-    if (isOver) this.lose('could not be renewed within its `ttl`')
-    return this.#lost.signal
-  }
-
-  renewed({ sentAt, term }: Grant): void {
-    this.renewedAt = Math.max(this.renewedAt, sentAt)
-    this.endsAt = Math.max(this.endsAt, sentAt + term)
-    if (this.#shared === undefined) return
-    this.#shared.sentAt = this.renewedAt
-    this.#shared.answeredAt = performance.now()
-  }
-
-  lose(why: string): void {
-    this.end()
-    this.#lost.abort(new TroupeError('LEASE_LOST', `the lease ${why}: stop the work that relies on it`))
-  }
-
-  end(): void {
-    this.#isEnded = true
-    if (this.#shared !== undefined) this.#shared.isEnded = true
+    this.renewals = shared
   }
 }
 
@@ -288,10 +249,10 @@ export class PostgresLeases implements Leases {
   #note(asked: Entries, answers: readonly number[], sentAt: Millis, term?: Millis): void {
     this.latency.note(sentAt)
     for (const [at, [holder, kept]] of asked.entries()) {
-      if (answers[at] === RENEWAL.done) kept.renewed({ sentAt, term: term ?? kept.ttl })
+      if (answers[at] === RENEWAL.done) kept.renewed(Math.max(kept.renewedAt, sentAt), sentAt + (term ?? kept.ttl))
       else if (answers[at] === RENEWAL.gone && this.#kept.get(holder) === kept) {
-        this.forget(holder)
         kept.lose('has ended in PostgreSQL')
+        this.forget(holder)
       }
     }
   }

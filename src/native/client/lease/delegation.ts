@@ -2,11 +2,12 @@
 
 import { ByteWriter } from '../../../base/binary/bytes.ts'
 import { type Millis, untilBeat } from '../../../base/time.ts'
+import type { Renewals } from '../../../call/held-lease.ts'
 import { encodeLease, readLeaseIds } from '../../format/command/lease.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { anyNodeVerb, requestVerb } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
-import type { Delegation, Renewals, Renewed } from '../route/renewer.ts'
+import type { Delegation, Renewed } from '../route/renewer.ts'
 import type { Router } from '../route/router.ts'
 
 /** Extends leases. The answer lists those that do not exist any more. */

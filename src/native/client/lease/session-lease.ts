@@ -3,13 +3,13 @@
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { HeldLease } from '../../../call/held-lease.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeEphemeral, encodeGrant, encodeLease, LEASE_COMMAND } from '../../format/command/lease.ts'
 import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { commandVerb, type Done, type Encode } from '../route/body.ts'
 import type { Verb } from '../route/operation.ts'
-import type { Renewals } from '../route/renewer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream } from '../stream/shard-stream.ts'
 import { KEEP_ALIVE } from './delegation.ts'
@@ -25,10 +25,7 @@ const MARGIN = 1 / 16
 /** Pause before a lease is revoked again after a failure. */
 const RETRY_DELAY_MS: Millis = 1000
 
-/**
- * Keeps a lease of this process alive. The owner trusts the lease by its own clock, from the moment when it sent the
- * last answered keep-alive. The cluster counts from the arrival of this keep-alive, which is later.
- */
+/** Keeps a lease of this process alive. */
 export class SessionLease implements Subscriber {
   readonly id: number
   readonly shard: number
@@ -36,15 +33,11 @@ export class SessionLease implements Subscriber {
   /** Renews the lease together with others, once it is granted. Without it, the lease has a timer of its own. */
   beat: { add(lease: SessionLease): void } | undefined
   readonly #router: Router
-  readonly #controller = new AbortController()
-  /** When the last answered keep-alive was sent, by this thread or by the renewer. */
-  #renewedAt: Millis
+  readonly #held: HeldLease
   /** When the last keep-alive was sent. */
   #sentAt: Millis
-  #renewals: Renewals | undefined
   #timer: Timer | undefined
   #forget: (() => void) | undefined
-  #isEnded = false
   #isEphemeral = false
   /** Shows the leader that the holder of an ephemeral lease is connected. */
   #presence: ShardStream | undefined
@@ -58,8 +51,10 @@ export class SessionLease implements Subscriber {
     this.id = id
     this.shard = shard
     this.ttl = ttl
-    this.#renewedAt = router.clock.now()
-    this.#sentAt = this.#renewedAt
+    const sentAt = router.clock.now()
+    this.#sentAt = sentAt
+    const onEnd = (): void => this.#stop()
+    this.#held = new HeldLease(router.clock, { name: `lease ${id}`, ttl, margin: ttl * MARGIN, sentAt, onEnd })
   }
 
   /**
@@ -67,12 +62,11 @@ export class SessionLease implements Subscriber {
    * right even before a timer has run.
    */
   get lost(): AbortSignal {
-    if (this.#hasRunOut(this.#router.clock.now())) this.#lose('was not kept alive in time')
-    return this.#controller.signal
+    return this.#held.lost
   }
 
   get isOver(): boolean {
-    return this.#isEnded
+    return this.#held.isEnded
   }
 
   static async grant(router: Router, shard: number, ttl: Millis, options: CallOptions): Promise<SessionLease> {
@@ -84,7 +78,7 @@ export class SessionLease implements Subscriber {
 
   /** Lets the next program on this data directory end the lease, if this process dies. */
   note(): void {
-    if (!this.#isEnded) this.#forget = this.#router.options.leaseNotes?.add(this)
+    if (!this.isOver) this.#forget = this.#router.options.leaseNotes?.add(this)
   }
 
   /**
@@ -101,7 +95,7 @@ export class SessionLease implements Subscriber {
     const granted = router
       .ask(GRANT, shard, options, (writer) => encodeGrant(writer, lease.id, lease.ttl))
       .then(() => {
-        if (lease.#isEnded) return
+        if (lease.isOver) return
         router.subscribers.add(lease)
         // The lease lasts from the moment when it was asked for, so its first keep-alive may not wait for a beat.
         lease.#keepLater()
@@ -113,13 +107,13 @@ export class SessionLease implements Subscriber {
   /** Lets the renewer extend the lease while the event loop is blocked, for at most `pauseLimit`. */
   delegate(pauseLimit: Millis): void {
     const delegation = { renewed: { shard: this.shard, lease: this.id }, ttl: this.ttl, pauseLimit }
-    this.#renewals = this.#router.options.renewer?.take(delegation, this.#renewedAt)
+    this.#held.renewals = this.#router.options.renewer?.take(delegation, this.#held.renewedAt)
   }
 
   /** Lets the lease end when this program's connection closes. Each keep-alive tries again until the cluster can do that. */
   makeEphemeral(): void {
     this.#isEphemeral = true
-    if (!this.#isEnded && this.#router.sessions.level >= LEVEL_0_4) this.#presence ??= this.#showPresence()
+    if (!this.isOver && this.#router.sessions.level >= LEVEL_0_4) this.#presence ??= this.#showPresence()
   }
 
   #showPresence(): ShardStream {
@@ -135,14 +129,14 @@ export class SessionLease implements Subscriber {
 
   /** Ends the lease at once, so that others need not wait until it runs out. */
   driverClosed(error: TroupeError): void {
-    this.#lose('ended with its driver', error)
+    this.#held.lose('ended with its driver', error)
     this.#revoke({}).catch(() => {})
   }
 
   /** Ends the lease here, because the cluster says that it does not exist any more. */
   ended(): void {
     this.#isGone = true
-    this.#lose('has ended in the cluster')
+    this.#held.lose('has ended in the cluster')
   }
 
   /**
@@ -151,9 +145,9 @@ export class SessionLease implements Subscriber {
    * does not answer in time, and then also continues in the background.
    */
   async end(options: CallOptions): Promise<void> {
-    this.#stop()
+    this.#held.end()
     if (this.#isGone) return
-    if (this.#controller.signal.aborted) {
+    if (this.#held.signal.aborted) {
       this.#keepRevoking()
       return
     }
@@ -191,31 +185,15 @@ export class SessionLease implements Subscriber {
     this.#isGone = true
   }
 
-  get #validUntil(): Millis {
-    return this.#renewedAt + this.ttl * (1 - MARGIN)
-  }
-
-  #hasRunOut(now: Millis): boolean {
-    if (now < this.#validUntil) return false
-    this.#renewedAt = Math.max(this.#renewedAt, this.#renewals?.renewerSentAt ?? this.#renewedAt)
-    return now >= this.#validUntil
-  }
-
-  #renewed(sentAt: Millis): void {
-    this.#renewedAt = Math.max(this.#renewedAt, sentAt)
-    if (this.#renewals === undefined) return
-    this.#renewals.sentAt = sentAt
-    this.#renewals.answeredAt = this.#router.clock.now()
-  }
-
   #keepLater(): void {
     this.#timer?.cancel()
-    this.#timer = this.#router.scheduler.at(Math.min(this.#sentAt + this.ttl / 3, this.#validUntil), () => this.#keep())
+    const at = Math.min(this.#sentAt + this.ttl / 3, this.#held.validUntil)
+    this.#timer = this.#router.scheduler.at(at, () => this.#keep())
   }
 
   /** Extends the lease three times in each ttl. An answer counts if it arrives before the lease ends. */
   #keep(): void {
-    if (this.#isEnded || this.lost.aborted) return
+    if (this.isOver || this.lost.aborted) return
     SessionLease.renew(this.#router, this.shard, [this])
     if (this.beat === undefined) this.#keepLater()
     else this.#watchEnd()
@@ -223,8 +201,8 @@ export class SessionLease implements Subscriber {
 
   /** Announces the loss on time, although nobody reads `lost`. The next beat cancels this timer. */
   #watchEnd(): void {
-    if (!this.#isEnded && !this.lost.aborted)
-      this.#timer = this.#router.scheduler.at(this.#validUntil, () => this.#watchEnd())
+    if (!this.isOver && !this.lost.aborted)
+      this.#timer = this.#router.scheduler.at(this.#held.validUntil, () => this.#watchEnd())
   }
 
   /** Whether a keep-alive cannot wait for the next beat. A lease that may run out before that sets its own timer. */
@@ -232,7 +210,7 @@ export class SessionLease implements Subscriber {
     if (this.lost.aborted) return false
     this.#timer?.cancel()
     this.#timer = undefined
-    if (this.#hasRunOut(nextBeat)) this.#watchEnd()
+    if (this.#held.hasRunOut(nextBeat)) this.#watchEnd()
     return this.#sentAt + this.ttl / 3 < nextBeat
   }
 
@@ -243,7 +221,7 @@ export class SessionLease implements Subscriber {
     for (const lease of leases) {
       lease.#sentAt = now
       if (lease.#isEphemeral) lease.makeEphemeral()
-      timeout = Math.max(timeout, lease.beat === undefined ? lease.#validUntil - now : lease.ttl)
+      timeout = Math.max(timeout, lease.beat === undefined ? lease.#held.validUntil - now : lease.ttl)
     }
     const encode: Encode = (writer) => {
       for (const { id } of leases) encodeLease(writer, id)
@@ -252,30 +230,20 @@ export class SessionLease implements Subscriber {
       (missing) => {
         for (const lease of leases)
           if (missing.includes(lease.id)) lease.ended()
-          else lease.#renewed(now)
+          else lease.#held.renewed(now)
       },
       // Other failures need no handling, because the next keep-alive follows in time.
       (error: unknown) => {
         if (isTroupeError(error, 'MIGRATED'))
-          for (const lease of leases) lease.#lose(`has ended (${error.message})`, error)
+          for (const lease of leases) lease.#held.lose(`has ended (${error.message})`, error)
       },
     )
   }
 
-  #lose(why: string, cause?: unknown): void {
-    if (this.#isEnded) return
-    this.#stop()
-    this.#controller.abort(
-      new TroupeError('LEASE_LOST', `lease ${this.id} ${why}: stop the work that relies on it`, { cause }),
-    )
-  }
-
   #stop(): void {
-    this.#isEnded = true
     this.#router.subscribers.delete(this)
     this.#presence?.end()
     this.#forget?.()
     this.#timer?.cancel()
-    if (this.#renewals !== undefined) this.#renewals.isEnded = true
   }
 }

@@ -5,6 +5,7 @@ import { Pace } from '../../../base/pace.ts'
 import { randomId } from '../../../base/random.ts'
 import { type Millis, nextBeat, type Timer } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
+import type { Renewals } from '../../../call/held-lease.ts'
 import type { Membership, Peer, PeerHandler, Peers } from '../../../contract/contract.ts'
 import {
   type Greeting,
@@ -20,7 +21,6 @@ import {
   writeHead,
 } from '../../format/wire/program.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
-import type { Renewals } from '../route/renewer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import { NativePeer } from './peer.ts'

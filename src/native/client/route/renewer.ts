@@ -4,6 +4,7 @@
  */
 
 import type { Millis } from '../../../base/time.ts'
+import type { Renewals } from '../../../call/held-lease.ts'
 
 /** A lease of a shard, or the id with which a program has joined its peers. */
 export type Renewed = { readonly shard: number; readonly lease: number } | { readonly program: string }
@@ -14,17 +15,6 @@ export interface Delegation {
   readonly ttl: Millis
   /** How long the renewer continues after the last answer to the program's own renewals. */
   readonly pauseLimit: Millis
-}
-
-/** The facts about a delegation that both threads share. Each thread sees the times on its own clock. */
-export interface Renewals {
-  /** When the program sent the last of its own renewals that succeeded. */
-  sentAt: Millis
-  /** When the program read the answer to that renewal. */
-  answeredAt: Millis
-  /** When the renewer sent the last of its renewals that succeeded. */
-  renewerSentAt: Millis
-  isEnded: boolean
 }
 
 export interface Renewer {
