@@ -94,6 +94,9 @@ export function integer(help: string, least: number, most: number, usual: number
   return withDefault(optionalInteger(help, least, most), usual)
 }
 
+/** A route replaces this field by its own, which has a default and an upper limit. */
+export const LIMIT: Field<number | undefined> = optionalInteger('At most N. Default: all.', 0)
+
 export function optionalChoice<const Choice extends string>(
   help: string,
   known: readonly Choice[],

@@ -1,14 +1,26 @@
 /** The operations on maps. */
 
 import type { MapOpener } from '../../api/data/map/catalogue.ts'
-import type { TroupeMap } from '../../api/data/map/map.ts'
-import { type KindMap, settleConflict } from '../../api/data/map/map-kind.ts'
+import type { MapConflict } from '../../api/data/map/eventual-map.ts'
+import type { MapScanOptions, MapWatchOptions, TroupeMap } from '../../api/data/map/map.ts'
+import { eventualMap, type KindMap, settleConflict } from '../../api/data/map/map-kind.ts'
+import { defined } from '../../base/argument.ts'
 import { TTL_LIMIT_MS } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Revision } from '../../contract/contract.ts'
 import { MAP } from './dataset.ts'
-import { type Field, type FieldsOf, field, flag, optionalInteger, optionalText, required, text } from './field.ts'
-import { type Method, method, type Operation, type WithValue } from './operation.ts'
+import {
+  type Field,
+  type FieldsOf,
+  field,
+  flag,
+  LIMIT,
+  optionalInteger,
+  optionalText,
+  required,
+  text,
+} from './field.ts'
+import { type ClusterList, clusterList, type Method, method, type Operation, type WithValue } from './operation.ts'
 import { duration } from './time-field.ts'
 
 /** A map of any kind. It refuses the calls and options that its kind does not have, with a coded error. */
@@ -21,6 +33,9 @@ type Counting = { readonly by?: number; readonly min?: number; readonly max?: nu
 type Keys = { readonly keys: readonly string[] }
 type Entries = { readonly entries: readonly (readonly [key: string, value: unknown])[] }
 export type Reading = { readonly read?: 'linearizable' | 'local' | { readonly maxStaleness: Millis } }
+type Prefixed = { readonly prefix?: string | undefined }
+type Listed = Prefixed & { readonly limit?: number }
+type Bounds = Pick<MapScanOptions, 'from' | 'until'>
 type InContext = { readonly context?: string }
 
 export const PREFIX: Field<string | undefined> = optionalText('Only keys that begin with this.')
@@ -44,6 +59,8 @@ const EXPIRING: FieldsOf<Expiring> = {
   ),
   keepTtl: { ...KEEP_TTL, read: (given) => KEEP_TTL.read(given) || undefined },
 }
+
+export const LIST_MAPS: ClusterList<'maps'> = clusterList('maps', 'list the maps and the number of their keys')
 
 export const GET_KEY: Method<Pick<KindMap, 'get'>, 'get', Keyed, Reading> = {
   summary: 'show the value of a key',
@@ -120,6 +137,29 @@ export const DELETE_MANY: Method<AnyMap, 'deleteMany', object, Keys> = {
 }
 
 export const CLEAR_MAP: Method<AnyMap, 'clear'> = method('clear', 'delete a map with all its keys')
+
+export const SCAN_MAP: Method<AnyMap, 'scan', Listed, Bounds & Reading & Pick<MapScanOptions, 'reverse'>> = {
+  summary: 'show keys and values in key order',
+  fields: { prefix: PREFIX, limit: LIMIT },
+  call: (map, options) => map.scan(defined(options)),
+}
+
+export const WATCH_MAP: Method<AnyMap, 'watch', Prefixed, Pick<MapWatchOptions, 'from'>> = {
+  summary: 'show changes as they happen',
+  fields: { prefix: PREFIX },
+  call: (map, { timeout: _timeout, ...options }) => map.watch(defined(options)),
+}
+
+export const LIST_CONFLICTS: Operation<
+  MapOpener,
+  Listed & { readonly map: string },
+  AsyncIterable<MapConflict<unknown>>,
+  Bounds
+> = {
+  summary: 'list the keys of an eventually consistent map whose values are in conflict',
+  fields: { map: MAP, ...SCAN_MAP.fields },
+  call: (troupe, { map, ...options }) => eventualMap(troupe, map).conflicts(defined(options)),
+}
 
 export const SETTLE_CONFLICT: Operation<
   MapOpener,

@@ -3,6 +3,7 @@
  * `commandOf` a command. Each of the two finds the subject, such as a map, and presents the output in its own form.
  */
 
+import type { Troupe } from '../../api/runtime/troupe.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import type { FieldsOf } from './field.ts'
 
@@ -22,12 +23,26 @@ export type Method<Subject, Name extends keyof Subject, Input = object, More = o
   More
 >
 
+export type ClusterList<Name extends keyof Troupe['cluster']> = Operation<
+  Pick<Troupe, 'cluster'>,
+  object,
+  ReturnType<Method<Troupe['cluster'], Name>['call']>
+>
+
 /** Returns the operation for a method that takes only the options of a call. */
 export function method<Name extends string, Output>(
   name: Name,
   summary: string,
 ): Operation<Record<Name, (options: CallOptions) => Output>, object, Output> {
   return { summary, fields: {}, call: (subject, options) => subject[name](options) }
+}
+
+/** Returns the operation for a list of the cluster's datasets. It includes Troupe's own. */
+export function clusterList<Name extends string, Output>(
+  name: Name,
+  summary: string,
+): Operation<{ readonly cluster: Record<Name, (options: CallOptions) => Output> }, object, Output> {
+  return { summary, fields: {}, call: ({ cluster }, options) => cluster[name](options) }
 }
 
 export interface WithValue {

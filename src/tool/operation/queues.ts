@@ -3,22 +3,24 @@
 import type { HistoryOptions } from '../../api/message/history.ts'
 import { type DeadLetterOptions, REASONS } from '../../api/message/queue/dead-letters.ts'
 import type { MessageName } from '../../api/message/queue/inspected-message.ts'
-import type { TroupeQueue } from '../../api/message/queue/troupe-queue.ts'
+import type { PeekOptions, RedriveOptions, TroupeQueue } from '../../api/message/queue/troupe-queue.ts'
 import type { SendOptions } from '../../api/message/queue.ts'
 import { defined, invalidArgument } from '../../base/argument.ts'
 import type { WallMillis } from '../../base/time.ts'
-import { HEADERS } from './dataset.ts'
+import type { CallOptions } from '../../contract/contract.ts'
+import { HEADERS, ignoreUnsupported, queueNamed } from './dataset.ts'
 import {
   choice,
   type Field,
   type FieldsOf,
   filled,
+  LIMIT,
   optionalChoice,
   optionalInteger,
   optionalText,
   withDefault,
 } from './field.ts'
-import { type Method, method, type WithValue } from './operation.ts'
+import { type ClusterList, clusterList, type Method, method, type WithValue } from './operation.ts'
 import { duration, time } from './time-field.ts'
 
 type Queue = TroupeQueue<unknown>
@@ -27,6 +29,11 @@ type Sending = Pick<
   'key' | 'headers' | 'delay' | 'at' | 'ttl' | 'priority' | 'deduplicate' | 'maxAttempts' | 'retry'
 >
 type Named = { readonly id?: string | undefined; readonly deduplicate?: string | undefined }
+type Keyed = { readonly key?: string }
+/** The selection of a purge or a redrive. */
+type Selection = Pick<DeadLetterOptions, 'key' | 'reason' | 'error'> & { readonly limit?: number | undefined }
+/** The parts of a selection that a route and a command read in different ways, and the report of progress. */
+export type Sweep = Omit<DeadLetterOptions, keyof Selection | keyof CallOptions>
 type Search = Pick<HistoryOptions, 'id' | 'key' | 'text' | 'error'> & {
   readonly state?: 'all' | 'completed' | 'dead'
   readonly from?: WallMillis
@@ -51,10 +58,32 @@ export const DEAD_LETTERS: FieldsOf<Pick<DeadLetterOptions, 'reason' | 'error'>>
   reason: optionalChoice(`Only dead letters with this reason: ${REASONS.join(', ')}.`, REASONS, 'REASON'),
   error: optionalText('Only dead letters whose last error contains this text.'),
 }
-export const REDRIVE_TO: Field<string | undefined> = optionalText(
-  'Move them to the end of this queue, which must exist.',
-  'QUEUE',
-)
+/** A list takes an empty text as no filter, but an action would change too much. */
+const SELECTION: FieldsOf<Selection> = {
+  key: filled({ ...KEY, help: 'Only the messages with exactly this key.' }),
+  reason: DEAD_LETTERS.reason,
+  error: filled(DEAD_LETTERS.error),
+  limit: LIMIT,
+}
+
+export const LIST_QUEUES: ClusterList<'queueStats'> = clusterList('queueStats', 'list the queues and their messages')
+
+export const COUNT_MESSAGES: Method<Queue, 'stats', Keyed> = {
+  summary: 'count the messages and list the workers',
+  fields: { key: KEY },
+  call: (queue, options) => queue.stats(options),
+}
+
+export const PEEK_MESSAGES: Method<
+  Queue,
+  'peek',
+  Pick<PeekOptions, 'key' | 'limit'>,
+  Pick<PeekOptions, 'state' | 'after'>
+> = {
+  summary: 'show messages without taking them',
+  fields: { key: KEY, limit: { ...LIMIT, help: 'At most N. Default: 100.' } },
+  call: (queue, options) => queue.peek(options),
+}
 
 export const SEND_MESSAGE: Method<Queue, 'send', Sending, WithValue> = {
   summary: 'send a message',
@@ -84,17 +113,42 @@ export const REMOVE_MESSAGE: Method<Queue, 'remove', Named> = {
   call: (queue, { id, deduplicate, ...options }) => queue.remove(messageName({ id, deduplicate }), options),
 }
 
-export const PAUSE_QUEUE: Method<Queue, 'pause', { readonly key?: string }> = {
+export const PAUSE_QUEUE: Method<Queue, 'pause', Keyed> = {
   summary: 'stop deliveries until the queue or key is resumed',
   fields: { key: filled(optionalText('Only this key, instead of the whole queue.', 'KEY')) },
   call: (queue, options) => queue.pause(options),
 }
-export const RESUME_QUEUE: Method<Queue, 'resume', { readonly key?: string }> = {
+export const RESUME_QUEUE: Method<Queue, 'resume', Keyed> = {
   ...PAUSE_QUEUE,
   summary: 'end a pause, or a hold of slowDown',
   call: (queue, options) => queue.resume(options),
 }
 export const DELETE_QUEUE: Method<Queue, 'delete'> = method('delete', 'delete a queue with its messages')
+
+export const PURGE_QUEUE: Method<Queue, 'purge', { readonly what: 'waiting' | 'dead' | 'all' } & Selection, Sweep> = {
+  summary: 'remove messages for good',
+  fields: { what: WHAT, ...SELECTION },
+  call: async (queue, { what, onProgress, signal, timeout, ...given }) => {
+    const [options, selection] = [defined({ signal, timeout }), defined(given)]
+    if (what !== 'dead') return queue.purge(what, { ...options, ...selection })
+    const swept = queue.purge(what, { ...options, ...selection, ...defined({ onProgress }) })
+    if (Object.keys(selection).length > 0) return swept
+    // Some engines can only remove all dead letters together, without a report of progress.
+    return (await swept.catch(ignoreUnsupported)) ?? queue.purge(what, options)
+  },
+}
+
+export const REDRIVE_QUEUE: Method<
+  Queue,
+  'redrive',
+  { readonly to?: string } & Selection,
+  Sweep & Pick<RedriveOptions, 'rate'>
+> = {
+  summary: 'send dead letters back to the queue, or to another one',
+  fields: { to: optionalText('Move them to the end of this queue, which must exist.', 'QUEUE'), ...SELECTION },
+  call: (queue, { to, ...options }) =>
+    queue.redrive(defined({ ...options, to: to === undefined ? to : queueNamed(to) })),
+}
 
 export const SEARCH_HISTORY: Method<Queue, 'history', Search, Pick<HistoryOptions, 'headers' | 'after'>> = {
   summary: 'list finished messages, the newest first',
@@ -114,22 +168,6 @@ export const SEARCH_HISTORY: Method<Queue, 'history', Search, Pick<HistoryOption
     const range = { state: state === 'all' ? undefined : state, finishedAfter: from, finishedBefore: until }
     return queue.history({ ...options, ...defined(range) })
   },
-}
-
-/** The calls with which tools select messages. */
-export type QueuePart = Pick<Queue, 'name' | 'stats' | 'peek' | 'purge' | 'redrive' | 'remove'>
-
-/** Returns a queue that seems to have only the messages of a key; the whole queue if `key` is undefined. */
-export function ofKey(queue: Queue, key: string | undefined): QueuePart {
-  if (key === undefined) return queue
-  return {
-    name: queue.name,
-    stats: (options) => queue.stats({ ...options, key }),
-    peek: (options) => queue.peek({ ...options, key }),
-    purge: (what, options) => queue.purge(what, { ...options, key }),
-    redrive: (options) => queue.redrive({ ...options, key }),
-    remove: (id, options) => queue.remove(id, options),
-  }
 }
 
 export function messageName({ id, deduplicate }: Named): MessageName {

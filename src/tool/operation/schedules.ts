@@ -1,6 +1,12 @@
 /** The operations on schedules. */
 
-import { MISSED, OVERLAPS, type ScheduleOptions, type ScheduleTime } from '../../api/message/schedule/schedule.ts'
+import {
+  MISSED,
+  OVERLAPS,
+  type ScheduleOptions,
+  type ScheduleState,
+  type ScheduleTime,
+} from '../../api/message/schedule/schedule.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { defined } from '../../base/argument.ts'
 import type { WallMillis } from '../../base/time.ts'
@@ -19,6 +25,12 @@ export type ScheduleName = { readonly queue: string; readonly id: string }
 export type ScheduleChange = Operation<Scheduler, ScheduleName, Promise<boolean>>
 
 export const SCHEDULE_NAME: FieldsOf<ScheduleName> = { queue: QUEUE, id: text('The id of the schedule.') }
+
+export const LIST_SCHEDULES: Operation<Scheduler, object, Promise<readonly ScheduleState[]>> = {
+  summary: 'list the schedules and their next times',
+  fields: {},
+  call: ({ schedules }, options) => schedules.list(options),
+}
 
 export const SET_SCHEDULE: Method<
   Scheduler,

@@ -4,12 +4,15 @@ import type { PublishOptions, TroupeTopic } from '../../api/message/topic.ts'
 import type { Position } from '../../contract/contract.ts'
 import { HEADERS } from './dataset.ts'
 import { type Field, flag, optionalText, text } from './field.ts'
-import { type Method, method, type WithValue } from './operation.ts'
+import { type ClusterList, clusterList, type Method, method, type WithValue } from './operation.ts'
 
 type Topic = TroupeTopic<unknown>
 type Grouped = { readonly group: string }
 
 export const GROUP_NAME: Field<string> = text('The name of the group.')
+
+export const LIST_TOPICS: ClusterList<'topics'> = clusterList('topics', 'list the topics')
+export const LIST_GROUPS: Method<Topic, 'groups'> = method('groups', 'list consumer groups and their offsets')
 
 export const PUBLISH_RECORD: Method<
   Pick<Topic, 'publish'>,

@@ -8,9 +8,11 @@ import type {
   RunListOptions,
   RunRetryOptions,
   RunState,
+  RunStatus,
   RunStreamEntry,
   RunSummary,
   TroupeWorkflow,
+  WorkflowSummary,
 } from '../../api/workflow/definition/handle.ts'
 import type { RunLabels } from '../../api/workflow/definition/workflow.ts'
 import { RUN_STATES } from '../../api/workflow/history/head.ts'
@@ -30,6 +32,7 @@ import {
   texts,
 } from './field.ts'
 import type { Operation, WithValue } from './operation.ts'
+import { existingRun } from './run.ts'
 import { time } from './time-field.ts'
 
 type OnWorkflow = { readonly workflow: TroupeWorkflow }
@@ -60,6 +63,18 @@ const FILTER: FieldsOf<Filter> = {
   },
 }
 
+export const LIST_WORKFLOWS: Operation<
+  Lister,
+  object,
+  Promise<readonly (WorkflowSummary & { readonly countLimit: number })[]>,
+  { readonly countLimit: number; readonly workflow?: string }
+> = {
+  summary: 'list the workflows, and count their runs by state',
+  fields: {},
+  call: async ({ workflows }, { countLimit, ...options }) =>
+    (await workflows.summary({ ...options, limit: countLimit })).map((each) => ({ ...each, countLimit })),
+}
+
 export const LIST_RUNS: Operation<
   Lister,
   Search,
@@ -80,6 +95,12 @@ export const WATCH_RUNS: Operation<Lister, Filter, AsyncIterable<RunSummary>> = 
   summary: 'show a run whenever its state or error changes, from now on',
   fields: FILTER,
   call: ({ workflows }, { timeout: _timeout, ...options }) => workflows.watch(options),
+}
+
+export const SHOW_RUN: Operation<OnRun & { readonly workflow: string }, object, Promise<RunStatus>> = {
+  summary: 'show the state of a run',
+  fields: {},
+  call: ({ workflow, run }, options) => existingRun(workflow, run, options),
 }
 
 export const START_RUN: Operation<OnWorkflow, Labelled & { readonly id?: string }, Promise<RunHandle>, WithValue> = {

@@ -30,6 +30,8 @@ interface Facts<Input, Use> extends Pick<Command, 'name' | 'parameters' | 'examp
   readonly flags?: Flags
   /** Whether the command has no `--timeout`. */
   readonly isUntimed?: true
+  /** The least value of an option `--limit` that only the command has. Default: 1. */
+  readonly leastLimit?: 0
   /** Checks the command line before the command connects. */
   readonly check?: (line: CommandLine, terminal: Terminal) => unknown
   readonly run: (use: Use) => Results
@@ -49,7 +51,7 @@ export function commandOf<Subject, Input, Output, More>(
   target: Target<Subject>,
   facts: Facts<NoInfer<Input>, Use<Subject, Input, Perform<Input, Output, More>>>,
 ): Command {
-  const { names, flags, isUntimed, check, run, ...page } = facts
+  const { names, flags, isUntimed, leastLimit = 1, check, run, ...page } = facts
   const placed = Object.entries(operation.fields as Fields).map(([name, field]) => {
     const word = names?.[name as keyof Input]
     const parameter = word ?? name.toUpperCase()
@@ -62,13 +64,14 @@ export function commandOf<Subject, Input, Output, More>(
   return {
     ...page,
     summary: operation.summary,
+    operations: [operation],
     flags: { ...shared, ...flags, ...target.flags, ...(isUntimed ? UNTIMED_FLAGS : CLIENT_FLAGS) },
     run: (line, terminal) => {
       if (!needed.every((flag) => line.has(flag)))
         throw line.wrong(`'${line.name}' needs --${needed.join(' and --')}, as in: ${page.examples[0]?.[0]}`)
       check?.(line, terminal)
       // Refuse a wrong `--limit` before the command connects.
-      line.count('limit', 1)
+      if (flags?.limit !== undefined) line.count('limit', leastLimit)
       const input = defined(
         Object.fromEntries(placed.map(({ name, field, at, flag }) => [name, line.read(at < 0 ? flag : at, field)])),
       )

@@ -19,6 +19,8 @@ export interface Command extends Syntax {
   awaits?(line: CommandLine, client: Client): string | undefined | Promise<string | undefined>
   /** Says what the command waits for before it connects to a cluster. */
   readonly awaitsFirst?: string
+  /** The operations that the command shares with routes of the HTTP API. */
+  readonly operations?: readonly object[]
   run(line: CommandLine, terminal: Terminal): Results
 }
 

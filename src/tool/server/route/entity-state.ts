@@ -17,7 +17,8 @@ import { integer, optionalText, text, textOrEmpty } from '../../operation/field.
 import type { JsonValue } from '../schema/answer/basic.ts'
 import type { EntityItem, TimerItem } from '../schema/answer/entity-state.ts'
 import { toJson } from '../schema/json-value.ts'
-import { listFields, pageOf } from './list.ts'
+import { listFields, sortedSlice } from './list.ts'
+import { pageOf } from './page.ts'
 import { type Routes, route } from './route.ts'
 
 const MOST_TIMERS = 100
@@ -39,7 +40,7 @@ export const ENTITY_STATE_ROUTES: Routes = {
           const queue = queues.find((each) => each.name === timers.name)
           return { entity, stored: keys, failedTimers: queue?.dead ?? 0, ...defined({ timerQueue: queue?.name }) }
         })
-      return pageOf(
+      return sortedSlice(
         all.filter(({ entity }) => entity.includes(query.filter) && may('read', 'entity', entity)),
         query,
       )
@@ -58,18 +59,14 @@ export const ENTITY_STATE_ROUTES: Routes = {
       checkBound('prefix', prefix)
       checkBound('after', after ?? '')
       const { map } = definitionOf(entity)
-      const range = { from: after?.startsWith(prefix) === true ? after : prefix, until: endOfPrefix(prefix) }
-      const scan = { ...options, reverse: false, limit: Number.POSITIVE_INFINITY }
-      const items: EntityItem[] = []
-      for await (const { key, value, revision } of storageOf(troupe).driver.maps.scan(map, range, scan)) {
-        const record = decodeRecord(value)
-        if (key === after || !isPresent(record)) continue
-        if (items.length === limit) return { items, ...defined({ next: items.at(-1)?.id }) }
-        items.push(entityItem(key, revision, record))
-      }
+      const { items, next } = await pageOf(entitiesOf(troupe, { map, prefix, after }, options), {
+        limit,
+        itemOf: (item) => item,
+        cursorOf: ({ id }) => id,
+      })
       const isKnown = items.length > 0 || (await troupe.cluster.maps(options)).some(({ name }) => name === map)
       if (!isKnown) throw notFound(`no entity '${entity}' is stored: GET /api/entity-types lists the definitions`)
-      return { items }
+      return { items, ...defined({ next }) }
     },
   }),
   'GET /api/entity': route({
@@ -104,6 +101,19 @@ export const ENTITY_STATE_ROUTES: Routes = {
 function definitionOf(given: string): Pick<EntityDefinition, 'map' | 'timers'> {
   const { name, placement } = placeOf(given)
   return defineEntity(name, { state: () => null, handlers: {}, ...defined({ placement }) })
+}
+
+async function* entitiesOf(
+  troupe: Troupe,
+  { map, prefix, after }: { readonly map: string; readonly prefix: string; readonly after: string | undefined },
+  options: CallOptions,
+): AsyncGenerator<EntityItem> {
+  const range = { from: after?.startsWith(prefix) === true ? after : prefix, until: endOfPrefix(prefix) }
+  const scan = { ...options, reverse: false, limit: Number.POSITIVE_INFINITY }
+  for await (const { key, value, revision } of storageOf(troupe).driver.maps.scan(map, range, scan)) {
+    const record = decodeRecord(value)
+    if (key !== after && isPresent(record)) yield entityItem(key, revision, record)
+  }
 }
 
 function entityItem(id: string, revision: Revision, { version, state, timers }: EntityRecord): EntityItem {

@@ -11,8 +11,8 @@ import { SEARCH_HISTORY } from '../../operation/queues.ts'
 import type { FinishedItem, QueueEventItem } from '../schema/answer/history.ts'
 import { optionalJson } from '../schema/json-value.ts'
 import { errorItem, VALUE_LIMIT, valueItem } from '../schema/message.ts'
-import { PageBuilder } from './list.ts'
 import { routeOf } from './operation-route.ts'
+import { pageOf } from './page.ts'
 import { FROM, resumed } from './resumed.ts'
 import { type Routes, route } from './route.ts'
 import { onQueue } from './targets.ts'
@@ -35,14 +35,12 @@ export const HISTORY_ROUTES: Routes = {
       payloads: PAYLOADS,
       valueLimit: VALUE_LIMIT,
     },
-    answer: async ({ perform, query: { after, limit, payloads, valueLimit } }) => {
-      const page = new PageBuilder<FinishedItem>(limit)
-      for await (const entry of perform(defined({ after }))) {
-        if (page.isFull) return { items: page.items, ...defined({ next: page.items.at(-1)?.cursor }) }
-        page.add(finishedItem(entry, payloads, valueLimit))
-      }
-      return { items: page.items }
-    },
+    answer: ({ perform, query: { after, limit, payloads, valueLimit } }) =>
+      pageOf(perform(defined({ after })), {
+        limit,
+        itemOf: (entry) => finishedItem(entry, payloads, valueLimit),
+        cursorOf: ({ cursor }) => cursor,
+      }),
   }),
   'GET /api/queue/events': route({
     summary:

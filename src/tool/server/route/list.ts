@@ -1,8 +1,9 @@
-/** Answers requests for lists: the parameters that all lists have, and pages cut out of the whole list. */
+/** Answers requests for lists: their common parameters, and the part of the whole list that these select. */
 
 import { choice, type Field, integer, textOrEmpty } from '../../operation/field.ts'
-import { OWN_PREFIX } from '../access/grant.ts'
+import { type Kind, OWN_PREFIX } from '../access/grant.ts'
 import type { Page } from '../schema/answer/basic.ts'
+import type { Call } from './route.ts'
 
 /** The most items of a page: more than any page shows, and still a small answer. */
 const MOST_ITEMS = 10_000
@@ -32,14 +33,19 @@ export function listFields<const Order extends string>(...orders: readonly Order
 }
 
 /**
- * Whether a list shows a name. Troupe's own datasets, such as the list of actions, are shown only if the filter begins
- * like their names.
+ * Returns the datasets that fit the filter, and that the token may read. Troupe's own datasets, such as the list of
+ * actions, are shown only if the filter begins like their names.
  */
-export function isListed(name: string, filter: string): boolean {
-  return name.includes(filter) && (!name.startsWith(OWN_PREFIX) || filter.startsWith(OWN_PREFIX))
+export function listed<Dataset extends { readonly name: string }>(
+  kind: Kind,
+  all: readonly Dataset[],
+  { query: { filter }, may }: Pick<Call<{ readonly filter: string }>, 'query' | 'may'>,
+): Dataset[] {
+  const isShown = (name: string): boolean => !name.startsWith(OWN_PREFIX) || filter.startsWith(OWN_PREFIX)
+  return all.filter(({ name }) => name.includes(filter) && isShown(name) && may('read', kind, name))
 }
 
-export interface PageQuery<Item> {
+interface SliceQuery<Item> {
   readonly sort: keyof Item
   readonly order: 'asc' | 'desc'
   readonly offset: number
@@ -47,7 +53,10 @@ export interface PageQuery<Item> {
 }
 
 /** Sorts the whole list, then cuts the wanted page out of it. */
-export function pageOf<Item>(items: readonly Item[], { sort, order, offset, limit }: PageQuery<Item>): Page<Item> {
+export function sortedSlice<Item>(
+  items: readonly Item[],
+  { sort, order, offset, limit }: SliceQuery<Item>,
+): Page<Item> {
   const sign = order === 'asc' ? 1 : -1
   const sorted = items.toSorted((one, other) => sign * compare(one[sort], other[sort]))
   return { items: sorted.slice(offset, offset + limit), total: items.length }
@@ -58,28 +67,4 @@ function compare(one: unknown, other: unknown): number {
   if (typeof one === 'number' && typeof other === 'number') return one - other
   const [left, right] = [String(one), String(other)]
   return left === right ? 0 : left < right ? -1 : 1
-}
-
-/** How many characters as JSON the items of a page may have: a single value may have a megabyte. */
-const MOST_CHARACTERS = 4 * 1024 * 1024
-
-/** Collects a page of items that may be large. */
-export class PageBuilder<Item> {
-  readonly items: Item[] = []
-  readonly #limit: number
-  #characters = 0
-
-  constructor(limit: number) {
-    this.#limit = limit
-  }
-
-  get isFull(): boolean {
-    return this.items.length >= this.#limit || this.#characters >= MOST_CHARACTERS
-  }
-
-  /** @param hidden further characters that count towards the size of the page */
-  add(item: Item, hidden = 0): void {
-    this.items.push(item)
-    this.#characters += JSON.stringify(item).length + hidden
-  }
 }

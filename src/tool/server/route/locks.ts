@@ -1,13 +1,16 @@
 import type { Lock, LockState } from '../../../api/data/lock/lock.ts'
 import type { Millis } from '../../../base/time.ts'
+import { LIST_LOCKS } from '../../operation/cluster.ts'
 import { text } from '../../operation/field.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
 import type { LockItem } from '../schema/answer/locks.ts'
 import { toJson } from '../schema/json-value.ts'
 import { type Held, nodeOf, placeIn } from '../service/holdings.ts'
 import { isWorkflowLock } from '../workflow/data.ts'
-import { isListed, listFields, pageOf } from './list.ts'
+import { listed, listFields, sortedSlice } from './list.ts'
+import { routeOf } from './operation-route.ts'
 import { type Routes, route } from './route.ts'
+import { onAll } from './targets.ts'
 import { leaseField, waitField } from './wait.ts'
 
 const LOCK = text('The name of the lock.')
@@ -16,14 +19,12 @@ const TTL = leaseField('For how long the lock is yours.')
 const WRITE = { right: 'write', kind: 'lock', name: 'lock' } as const
 
 export const LOCK_ROUTES: Routes = {
-  'GET /api/locks': route({
-    summary: 'List the locks and offices that are held or waited for.',
-    access: { right: 'read', kind: 'lock' },
+  'GET /api/locks': routeOf(LIST_LOCKS, onAll('lock'), {
+    note: 'The list includes offices.',
     query: listFields('lock', 'waiting'),
-    answer: async ({ troupe }, { query, options, may }) => {
-      const all = (await troupe.cluster.locks(options)).filter(({ name }) => !isWorkflowLock(name))
-      const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'lock', name))
-      return pageOf(shown.map(lockItem), query)
+    answer: async (call) => {
+      const all = (await call.perform()).filter(({ name }) => !isWorkflowLock(name))
+      return sortedSlice(listed('lock', all, call).map(lockItem), call.query)
     },
   }),
   'POST /api/lock/acquire': route({

@@ -4,12 +4,22 @@ import { endOfPrefix } from '../../../api/data/key.ts'
 import type { MapConflict } from '../../../api/data/map/eventual-map.ts'
 import { withLifetime } from '../../../api/data/map/find-map.ts'
 import type { MapChange } from '../../../api/data/map/map.ts'
-import { eventualMap, handleOf, type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
+import { type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { followMap } from '../../../api/message/follow.ts'
 import { defined } from '../../../base/argument.ts'
 import { KIND, MAP, notFound, PAYLOADS } from '../../operation/dataset.ts'
 import { flag, integer, optionalText } from '../../operation/field.ts'
-import { CLEAR_MAP, DELETE_KEY, GET_KEY, PREFIX, SET_KEY, SETTLE_CONFLICT } from '../../operation/maps.ts'
+import {
+  CLEAR_MAP,
+  DELETE_KEY,
+  GET_KEY,
+  LIST_CONFLICTS,
+  LIST_MAPS,
+  SCAN_MAP,
+  SET_KEY,
+  SETTLE_CONFLICT,
+  WATCH_MAP,
+} from '../../operation/maps.ts'
 import type { PlacedEvent } from '../http/stream.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
 import type { ConflictItem, EntryChange, EntryItem } from '../schema/answer/maps.ts'
@@ -17,18 +27,18 @@ import { entryItem, isEndless, listedItem, previewItem } from '../schema/entry.t
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { VALUE_LIMIT } from '../schema/message.ts'
 import { meantMap, readKey } from '../service/map-handle.ts'
-import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
+import { listed, listFields, sortedSlice } from './list.ts'
 import { routeOf, type Target } from './operation-route.ts'
+import { pageOf } from './page.ts'
 import { resumed } from './resumed.ts'
 import { type Routes, route } from './route.ts'
-import { onMap, onTroupe } from './targets.ts'
+import { onAll, onMap, onTroupe } from './targets.ts'
 
 const CONTEXT = optionalText(
   'Replaces only the values that this names: the `context` of a conflict. For eventually consistent maps.',
 )
 const RESUME = flag('Whether events have ids, and an event `reset` tells when the client lacks earlier changes.')
 const KEYS = {
-  prefix: PREFIX,
   after: optionalText('Only keys after this one: `next` of the previous page.'),
   limit: integer('The most keys to return.', 1, 1_000, 100),
 }
@@ -39,16 +49,11 @@ const READER: Target<{ readonly map: typeof MAP; readonly kind: typeof KIND }, P
 }
 
 export const MAP_ROUTES: Routes = {
-  'GET /api/maps': route({
-    summary: 'List the maps that have keys.',
-    access: { right: 'read', kind: 'map' },
+  'GET /api/maps': routeOf(LIST_MAPS, onAll('map'), {
     query: listFields('map', 'keys'),
-    answer: async ({ troupe }, { query, options, may }) => {
-      const all = (await troupe.cluster.maps(options)).map(({ name, ...facts }) => ({ map: name, ...facts }))
-      return pageOf(
-        all.filter(({ map }) => isListed(map, query.filter) && may('read', 'map', map)),
-        query,
-      )
+    answer: async (call) => {
+      const items = listed('map', await call.perform(), call).map(({ name, ...facts }) => ({ map: name, ...facts }))
+      return sortedSlice(items, call.query)
     },
   }),
   'GET /api/map': route({
@@ -65,32 +70,16 @@ export const MAP_ROUTES: Routes = {
       return { map: name, ...facts }
     },
   }),
-  'GET /api/entries': route({
-    summary: 'List the entries of a map in the order of their keys.',
-    access: { right: 'read', kind: 'map', name: 'map' },
-    query: { map: MAP, kind: KIND, ...KEYS, payloads: PAYLOADS, valueLimit: VALUE_LIMIT },
-    answer: async (services, call) => {
-      const { query, options } = call
-      const { payloads, valueLimit } = query
-      const map = mapOfKind(services.troupe, await meantMap(services, call, 'read'))
-      return keysOf(
-        query,
-        (range) => map.scan({ ...options, ...range }),
-        (entry) =>
-          payloads && valueLimit !== undefined ? previewItem(entry, valueLimit) : listedItem(entry, payloads),
-      )
-    },
-  }),
-  'GET /api/conflicts': route({
-    summary: 'List the keys of an eventually consistent map whose values are in conflict.',
-    access: { right: 'read', kind: 'map', name: 'map' },
-    query: { map: MAP, ...KEYS, payloads: PAYLOADS },
-    answer: ({ troupe }, { query, options }) =>
-      keysOf(
-        query,
-        (range) => eventualMap(troupe, query.map).conflicts({ ...options, ...range }),
-        (conflict) => conflictItem(conflict, query.payloads),
+  'GET /api/entries': routeOf(SCAN_MAP, onMap('read', { open: mapOfKind }), {
+    query: { ...KEYS, payloads: PAYLOADS, valueLimit: VALUE_LIMIT },
+    answer: ({ perform, query: { payloads, valueLimit, ...keys } }) =>
+      keysOf(keys, perform, (entry) =>
+        payloads && valueLimit !== undefined ? previewItem(entry, valueLimit) : listedItem(entry, payloads),
       ),
+  }),
+  'GET /api/conflicts': routeOf(LIST_CONFLICTS, onTroupe('read', 'map'), {
+    query: { ...KEYS, payloads: PAYLOADS },
+    answer: ({ perform, query }) => keysOf(query, perform, (conflict) => conflictItem(conflict, query.payloads)),
   }),
   'PUT /api/conflict': routeOf(SETTLE_CONFLICT, onTroupe('write', 'map'), {
     note: 'The body is the value alone.',
@@ -129,15 +118,14 @@ export const MAP_ROUTES: Routes = {
   'POST /api/map/clear': routeOf(CLEAR_MAP, onMap('admin', { isCleared: true }), {
     answer: async ({ perform }) => ({ changed: await perform() }),
   }),
-  'GET /api/watch': route({
-    summary: 'Stream the changes of a map from now on, or after the event in the header `Last-Event-ID`.',
-    access: { right: 'read', kind: 'map', name: 'map' },
-    query: { map: MAP, kind: KIND, prefix: PREFIX, payloads: PAYLOADS, resume: RESUME },
-    answer: async (services, call): Promise<AsyncIterable<EntryChange | PlacedEvent>> => {
+  'GET /api/watch': routeOf(WATCH_MAP, onMap('read'), {
+    note: 'The stream begins now, or after the event in the header `Last-Event-ID`.',
+    query: { payloads: PAYLOADS, resume: RESUME },
+    answer: async (call, services): Promise<AsyncIterable<EntryChange | PlacedEvent>> => {
+      const { subject: map, perform } = call
       const { prefix = '', payloads, resume } = call.query
-      const map = handleOf(services.troupe, await meantMap(services, call, 'read'))
       if (!resume && call.header('last-event-id') === undefined)
-        return changes(map.watch({ prefix, signal: call.lasting }), payloads)
+        return changes(perform({ signal: call.lasting }), payloads)
       const stream = [map.name, prefix]
       return resumed(services, call, { stream, follow: (to) => followMap(map, to, { prefix }), show: changeItem })
     },
@@ -145,28 +133,29 @@ export const MAP_ROUTES: Routes = {
 }
 
 interface KeysQuery {
-  readonly prefix: string | undefined
+  readonly prefix?: string | undefined
   readonly after: string | undefined
   readonly limit: number
 }
 
 /** Returns a page of the items that `scan` yields in the order of their keys. */
-async function keysOf<Found, Item extends Pick<EntryItem, 'key' | 'valueStart' | 'valueCharacters'>>(
+function keysOf<
+  Found extends { readonly key: string },
+  Item extends Pick<EntryItem, 'key' | 'valueStart' | 'valueCharacters'>,
+>(
   { prefix = '', after, limit }: KeysQuery,
-  scan: (range: { readonly from: string; readonly until?: string; readonly limit: number }) => AsyncIterable<Found>,
+  scan: (range: { prefix: undefined; from: string; until: string; limit: number }) => AsyncIterable<Found>,
   itemOf: (found: Found) => Item,
 ): Promise<{ readonly items: readonly Item[]; readonly next?: string }> {
   // The next possible key after the key `after` has one more character, the lowest one.
   const from = after === undefined || after < prefix ? prefix : `${after}\0`
-  const page = new PageBuilder<Item>(limit)
-  for await (const found of scan({ from, until: endOfPrefix(prefix), limit: limit + 1 })) {
-    const last = page.items.at(-1)
-    if (page.isFull && last !== undefined) return { items: page.items, next: last.key }
-    const item = itemOf(found)
+  return pageOf(scan({ prefix: undefined, from, until: endOfPrefix(prefix), limit: limit + 1 }), {
+    limit,
+    itemOf,
+    cursorOf: ({ key }) => key,
     // A cut value counts in full, because the server has read all of it.
-    page.add(item, isEndless(item) ? Number.POSITIVE_INFINITY : item.valueCharacters)
-  }
-  return { items: page.items }
+    hiddenIn: (item) => (isEndless(item) ? Number.POSITIVE_INFINITY : (item.valueCharacters ?? 0)),
+  })
 }
 
 function conflictItem({ key, context, values }: MapConflict<unknown>, payloads: boolean): ConflictItem {

@@ -4,10 +4,9 @@ import type { InspectedQueueMessage as Message } from '../../../api/message/queu
 import { badArgument, defined } from '../../../base/argument.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import type { QueuePart } from '../../operation/queues.ts'
 import type { MessageItem, MessagesAnswer } from '../schema/answer/queues.ts'
-import { idOf, partsOf, shardsOf } from '../service/messages.ts'
-import { PageBuilder } from './list.ts'
+import { idOf, partsOf, type QueuePart, shardsOf } from '../service/messages.ts'
+import { pageOf } from './page.ts'
 
 /** How long a request reads messages to sort them. A longer list is sorted in sections. */
 const SECTION_MS: Millis = 5000
@@ -67,7 +66,7 @@ async function mergedPage(listing: Listing, options: CallOptions): Promise<Pick<
       first.add({ rank, id: message.id, message })
     }
   }
-  const { items, last } = first.page(listing)
+  const { items, next: last } = await first.page(listing)
   for (const { id } of items) listed.set(partsOf(id).shard, id)
   return { items, ...(last && { next: [...listed.values()].join() }) }
 }
@@ -90,7 +89,7 @@ async function sortedPage(listing: Listing, options: CallOptions, clock: Pick<Cl
     const placed = { rank: state === 'dead' ? -diedAt : sentAt, id: message.id, message }
     if (listed === undefined || compare(placed, listed) > 0) first.add(placed)
   }
-  const { items, last } = first.page(listing)
+  const { items, next: last } = await first.page(listing)
   const next = last === undefined ? until && `${until}~~` : `${from}~${until}~${last.rank}~${last.id}`
   return {
     items,
@@ -114,12 +113,13 @@ class FirstMessages {
     if (this.#kept.push(placed) > 2 * this.#limit) this.#kept.sort(compare).length = this.#limit + 1
   }
 
-  /** `last` is the end of a page that further messages follow. */
-  page({ itemOf }: Listing): { readonly items: readonly MessageItem[]; readonly last: Place | undefined } {
-    const page = new PageBuilder<MessageItem>(this.#limit)
-    for (const { message } of this.#kept.sort(compare)) if (!page.isFull) page.add(itemOf(message))
-    const { items } = page
-    return { items, last: items.length < this.#kept.length ? this.#kept[items.length - 1] : undefined }
+  /** `next` is the end of a page that further messages follow. */
+  page({ itemOf }: Listing): Promise<{ readonly items: readonly MessageItem[]; readonly next?: Place }> {
+    return pageOf(this.#kept.sort(compare), {
+      limit: this.#limit,
+      itemOf: ({ message }) => itemOf(message),
+      cursorOf: (last) => last,
+    })
   }
 }
 

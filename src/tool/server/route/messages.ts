@@ -11,16 +11,17 @@ import {
   KEY,
   MESSAGE_NAME,
   messageName,
-  ofKey,
+  PEEK_MESSAGES,
   REMOVE_MESSAGE,
 } from '../../operation/queues.ts'
 import type { MessageItem } from '../schema/answer/queues.ts'
 import { messageAnswer, messageItem, VALUE_LIMIT } from '../schema/message.ts'
 import { FlowTree } from '../service/flow-tree.ts'
+import { ofKey } from '../service/messages.ts'
 import { Causes } from './cause.ts'
-import { PageBuilder } from './list.ts'
 import { pageByTime } from './message-order.ts'
 import { changedOne, routeOf } from './operation-route.ts'
+import { pageOf } from './page.ts'
 import { type Routes, route } from './route.ts'
 import { isSelected, SELECTION_FIELDS } from './selection.ts'
 import { onQueue } from './targets.ts'
@@ -36,11 +37,8 @@ const FILTERS = {
 }
 
 export const MESSAGE_ROUTES: Routes = {
-  'GET /api/messages': route({
-    summary: 'List messages in their order, without taking them.',
-    access: { right: 'read', kind: 'queue', name: 'queue' },
+  'GET /api/messages': routeOf(PEEK_MESSAGES, onQueue('read'), {
     query: {
-      queue: QUEUE,
       state: choice('Which messages; `leased` are those that workers have.', 'waiting', 'delayed', 'dead', 'leased'),
       ...FILTERS,
       cause: SELECTION_FIELDS.cause,
@@ -50,34 +48,31 @@ export const MESSAGE_ROUTES: Routes = {
       valueLimit: VALUE_LIMIT,
       payloads: PAYLOADS,
     },
-    answer: async ({ troupe, clock }, { query, options }) => {
+    answer: async ({ perform, subject, query, options }, { clock }) => {
       const { state, after, limit, payloads, filter, reason, error, cause } = query
-      const queue = ofKey(troupe.queue(queueNamed(query.queue)), query.key)
+      const queue = ofKey(subject, query.key)
       const isWhole = (filter ?? reason ?? error ?? cause) === undefined
       const itemOf = (message: InspectedQueueMessage): MessageItem => messageItem(message, payloads, query.valueLimit)
       const fits = isWhole ? undefined : (message: InspectedQueueMessage): boolean => isSelected(message, query)
       if (query.order === 'time') return pageByTime({ queue, state, after, limit, fits, itemOf }, options, clock)
       const range = { state, limit: isWhole ? limit + 1 : MOST_READ, ...defined({ after }) }
-      const page = new PageBuilder<MessageItem>(limit)
       let [read, total] = [0, 0]
       let last: string | undefined
-      let next: string | undefined
-      for await (const message of queue.peek({ ...options, ...range })) {
-        read += 1
-        last = message.id
-        if (!isSelected(message, query)) continue
-        total += 1
-        if (!page.isFull) page.add(itemOf(message))
-        else next ??= page.items.at(-1)?.id
-        if (isWhole && next !== undefined) break
+      async function* selected(): AsyncGenerator<InspectedQueueMessage> {
+        for await (const message of perform(range)) {
+          read += 1
+          last = message.id
+          if (!isSelected(message, query)) continue
+          total += 1
+          yield message
+        }
       }
+      const page = await pageOf(selected(), { limit, itemOf, cursorOf: ({ id }) => id, readsAll: !isWhole })
       const isTotalMinimum = !isWhole && read === MOST_READ
-      if (isTotalMinimum) next ??= last
       return {
-        items: page.items,
+        ...page,
         total: isWhole ? (await queue.stats(options))[state] : total,
-        ...(isTotalMinimum ? { isTotalMinimum } : {}),
-        ...defined({ next }),
+        ...(isTotalMinimum && defined({ isTotalMinimum, next: page.next ?? last })),
       }
     },
   }),

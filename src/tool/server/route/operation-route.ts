@@ -49,6 +49,7 @@ export function routeOf<
   return route<Fields, Answer, Body>({
     ...rest,
     summary: `${operation.summary.replace(/^./, (letter) => letter.toUpperCase())}. ${note}`.trimEnd(),
+    operation,
     access: target.access,
     query: { ...target.query, ...Object.fromEntries(fields), ...facts.query },
     answer: async (services, given) => {

@@ -1,59 +1,50 @@
-import { invalidArgument } from '../../../base/argument.ts'
+import { defined, invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
-import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
+import type { NamedQueueStats } from '../../../contract/contract.ts'
 import { notFound, QUEUE, queueNamed } from '../../operation/dataset.ts'
 import { filled, flag, text } from '../../operation/field.ts'
 import {
+  COUNT_MESSAGES,
   DELETE_QUEUE,
   KEY,
-  ofKey,
+  LIST_QUEUES,
   PAUSE_QUEUE,
-  type QueuePart,
-  REDRIVE_TO,
+  PURGE_QUEUE,
+  REDRIVE_QUEUE,
   RESUME_QUEUE,
   WHAT,
 } from '../../operation/queues.ts'
-import type { ChangedSome, QueueItem } from '../schema/answer/queues.ts'
-import type { Services } from '../service/services.ts'
-import { isListed, listFields, pageOf } from './list.ts'
+import type { QueueItem } from '../schema/answer/queues.ts'
+import { ofKey } from '../service/messages.ts'
+import { listed, listFields, sortedSlice } from './list.ts'
 import { changedOne, routeOf } from './operation-route.ts'
 import { type Routes, route } from './route.ts'
 import { scheduleItem } from './schedules.ts'
-import { changeSome, countQuickly, countSome, LIMIT, type Limited, removeSome, SELECTION_FIELDS } from './selection.ts'
-import { SHOWN, Shown, type What } from './shown.ts'
-import { onQueue } from './targets.ts'
+import { changeSome, countQuickly, countSome, givenLimit, LIMIT, removeSome, SELECTION_FIELDS } from './selection.ts'
+import { SHOWN, Shown } from './shown.ts'
+import { onAll, onQueue } from './targets.ts'
 import { BACKGROUND, inPortions } from './tasks.ts'
 
-const ADMIN = { right: 'admin', kind: 'queue', name: 'queue' } as const
-/** The selection of an action. A list takes an empty text as no filter, but an action would change too much. */
+/** The parts of a selection that only routes have. An empty text is refused, because it would select all. */
 const CHANGING = {
-  key: filled({ ...KEY, help: 'Only the messages with exactly this key.' }),
-  ...SELECTION_FIELDS,
   filter: filled(SELECTION_FIELDS.filter),
-  error: filled(SELECTION_FIELDS.error),
+  cause: SELECTION_FIELDS.cause,
+  shown: SHOWN,
   after: filled(SELECTION_FIELDS.after),
   limit: LIMIT,
   background: BACKGROUND,
 }
 
 export const QUEUE_ROUTES: Routes = {
-  'GET /api/queues': route({
-    summary: 'List queues with the number of their messages.',
-    access: { right: 'read', kind: 'queue' },
+  'GET /api/queues': routeOf(LIST_QUEUES, onAll('queue'), {
     query: listFields('queue', 'waiting', 'delayed', 'leased', 'dead', 'oldestWaitingMs', 'consumers', 'isPaused'),
-    answer: async ({ troupe }, { query, options, may }) => {
-      const all = await troupe.cluster.queueStats(options)
-      const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'queue', name))
-      return pageOf(shown.map(queueItem), query)
-    },
+    answer: async (call) => sortedSlice(listed('queue', await call.perform(), call).map(queueItem), call.query),
   }),
-  'GET /api/queue': route({
-    summary: 'Describe a queue with its workers and schedules.',
-    access: { right: 'read', kind: 'queue', name: 'queue' },
-    query: { queue: QUEUE, key: KEY },
-    answer: async ({ troupe, engine }, { query: { queue, key }, options }) => {
+  'GET /api/queue': routeOf(COUNT_MESSAGES, onQueue('read'), {
+    note: 'The answer also has the schedules of the queue.',
+    answer: async ({ perform, query: { queue }, options }, { troupe, engine }) => {
       const [stats, schedules, known] = await Promise.all([
-        ofKey(troupe.queue(queueNamed(queue)), key).stats(options),
+        perform(),
         engine?.lacks.includes('schedules') === true ? [] : troupe.schedules.list(options),
         troupe.cluster.queues(options),
       ])
@@ -86,47 +77,44 @@ export const QUEUE_ROUTES: Routes = {
         : countSome(queue, query, options, services.clock)
     },
   }),
-  'POST /api/queue/purge': route({
-    summary: 'Remove messages for good.',
-    access: ADMIN,
-    query: {
-      queue: QUEUE,
-      what: WHAT,
-      ...CHANGING,
-    },
-    answer: (services, call) => {
-      const { queue: name, key, background: _background, ...selection } = call.query
-      const queue = ofKey(services.troupe.queue(queueNamed(name)), key)
-      return inPortions(services, call, 'purge', (range, options) =>
-        purgeSome(queue, { ...selection, ...range }, options, services),
-      )
+  'POST /api/queue/purge': routeOf(PURGE_QUEUE, onQueue('admin'), {
+    query: CHANGING,
+    answer: (call, services) => {
+      const { clock, engine } = services
+      const { perform, query } = call
+      const { what, key, reason, filter, error, cause, shown } = query
+      const [given] = Object.keys(defined({ reason, filter, error, cause }))
+      const isSwept = what === 'dead' && (shown === undefined || engine?.lacks.includes('queues.forget') !== true)
+      return inPortions(services, call, 'purge', async (range, options) => {
+        if (isSwept) return changeSome({ ...query, ...range }, options, clock, perform)
+        if (what !== 'dead' && given !== undefined)
+          throw invalidArgument(`\`${given}\` selects dead letters: set \`what\` to 'dead'`)
+        if (shown !== undefined) return removeSome(ofKey(call.subject, key), { ...query, ...range }, options, clock)
+        if ((range.after ?? givenLimit(range.limit)) === undefined)
+          return { changed: await perform({ ...options, limit: undefined }) }
+        throw invalidArgument(
+          "`after` and `limit` select dead letters or counted messages: set `what` to 'dead', or add `shown`",
+        )
+      })
     },
   }),
-  'POST /api/queue/redrive': route({
-    summary: 'Send dead letters back to the queue, or to another one.',
-    access: ADMIN,
-    query: {
-      queue: QUEUE,
-      to: REDRIVE_TO,
-      ...CHANGING,
-    },
-    answer: async (services, call) => {
+  'POST /api/queue/redrive': routeOf(REDRIVE_QUEUE, onQueue('admin'), {
+    query: CHANGING,
+    answer: async (call, services) => {
       const { troupe, clock } = services
-      const { queue: name, to, key, background: _background, ...selection } = call.query
-      const queue = ofKey(troupe.queue(queueNamed(name)), key)
+      const { to } = call.query
       const isThere =
         to === undefined ||
         (call.may('write', 'queue', to) && (await troupe.cluster.queues(call.options)).some(({ name }) => name === to))
       if (!isThere) throw notFound(`there is no queue '${to}' to which you may send`)
-      const target = to === undefined ? {} : { to: queueNamed(to) }
       return inPortions(services, call, to === undefined ? 'redrive' : 'move', (range, options) =>
-        changeSome({ ...selection, ...range }, options, clock, (some) => queue.redrive({ ...some, ...target })),
+        changeSome({ ...call.query, ...range }, options, clock, call.perform),
       )
     },
   }),
   'POST /api/queue/retry': route({
     summary: 'Deliver a message now: a delayed one, or a dead letter.',
-    access: ADMIN,
+    access: { right: 'admin', kind: 'queue', name: 'queue' },
     query: { queue: QUEUE, id: text('The id of the message.') },
     answer: async ({ troupe, clock, queueTime }, { query: { queue: name, id }, options }) => {
       const queue = troupe.queue(queueNamed(name))
@@ -149,28 +137,6 @@ export const QUEUE_ROUTES: Routes = {
       )
     },
   }),
-}
-
-async function purgeSome(
-  queue: QueuePart,
-  { what, ...selection }: Limited & { readonly what: What },
-  options: CallOptions,
-  { clock, engine }: Services,
-): Promise<ChangedSome> {
-  const { shown, after, limit, ...filters } = selection
-  const given = Object.entries(filters).find(([, value]) => value !== undefined)
-  const isWhole = (given ?? after) === undefined && limit === LIMIT.schema.default
-  if (what === 'dead' && engine?.lacks.includes('queues.forget') === true) {
-    if (shown !== undefined) return removeSome(queue, { ...selection, what }, options, clock)
-    if (isWhole) return { changed: await queue.purge(what, options) }
-  }
-  if (what === 'dead') return changeSome(selection, options, clock, (some) => queue.purge(what, some))
-  if (given !== undefined) throw invalidArgument(`\`${given[0]}\` selects dead letters: set \`what\` to 'dead'`)
-  if (shown !== undefined) return removeSome(queue, { ...selection, what }, options, clock)
-  if (isWhole) return { changed: await queue.purge(what, options) }
-  throw invalidArgument(
-    "`after` and `limit` select dead letters or counted messages: set `what` to 'dead', or add `shown`",
-  )
 }
 
 function queueItem({ name, consumers, isFull: _isFull, ...counts }: NamedQueueStats): QueueItem {

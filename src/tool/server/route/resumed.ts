@@ -29,7 +29,7 @@ interface Source<Item> {
 /** Resolves when the stream stands, so that a failure before that gets a status. */
 export async function resumed<Item>(
   { ports, troupe }: Services,
-  { query, header, options, lasting }: Call<{ readonly payloads: boolean }>,
+  { query, header, options, lasting }: Omit<Call<{ readonly payloads: boolean }>, 'undo'>,
   { stream, follow, show }: Source<Item>,
 ): Promise<AsyncIterable<PlacedEvent>> {
   const waiting: PlacedEvent[] = []

@@ -68,11 +68,13 @@ interface Facts<Query extends Fields, Body, Answer> {
   readonly parse?: (text: string) => unknown
   /** Whether the audit lists each use of the route. Default: if it needs the right `write` or `admin`. */
   readonly isAction?: boolean
+  /** The operation that the route shares with a command. */
+  readonly operation?: object
   readonly answer: (services: Services, call: Call<ValuesOf<Query>, Body>) => Answer | Promise<Answer>
 }
 
 export interface Route<Answer = unknown>
-  extends Pick<Facts<Fields, never, never>, 'summary' | 'access' | 'query' | 'isAction'> {
+  extends Pick<Facts<Fields, never, never>, 'summary' | 'access' | 'query' | 'isAction' | 'operation'> {
   readonly takesBody: boolean
   readonly run: (services: Services, asked: Asked) => Promise<Answer>
 }

@@ -16,6 +16,7 @@ import {
   KILL_RUN,
   QUERY_RUN,
   RESUME_RUN,
+  SHOW_RUN,
   SIGNAL_RUN,
   START_RUN,
   STREAM_RUN,
@@ -23,13 +24,12 @@ import {
 } from '../../operation/workflows.ts'
 import type { Right } from '../access/grant.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
-import type { RunEventItem } from '../schema/answer/workflows.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { eventItem, runAnswer } from '../schema/run.ts'
 import type { Services } from '../service/services.ts'
 import { offsetAfter, streamEvents } from '../workflow/stream.ts'
-import { PageBuilder } from './list.ts'
 import { changedOne, routeOf, type Target } from './operation-route.ts'
+import { pageOf } from './page.ts'
 import { members, type Routes, route } from './route.ts'
 import { replyAnswer } from './sent.ts'
 import { waitField } from './wait.ts'
@@ -62,22 +62,18 @@ export const RUN_ROUTES: Routes = {
       return { id }
     },
   }),
-  'GET /api/run': route({
-    summary: 'Describe a run, with its result if it has completed.',
-    access: READ,
+  'GET /api/run': routeOf(SHOW_RUN, onRun('read'), {
+    note: 'A completed run has its result.',
     query: {
-      ...RUN,
       wait: waitField('How long to wait for the end of the run. `state` tells if it came.', 0, 0),
       payloads: PAYLOADS,
     },
-    answer: async (services, { query, options, lasting }) => {
-      const { workflow, wait, payloads } = query
-      const run = runOf(services, query)
+    answer: async ({ perform, subject: { run }, query: { wait, payloads }, options, lasting }) => {
       if (wait > 0) {
         await awaitEnd(run, { timeout: wait, signal: lasting })
         lasting.throwIfAborted()
       }
-      const answer = runAnswer(await existingRun(workflow, run, options), payloads)
+      const answer = runAnswer(await perform(), payloads)
       return payloads && answer.state === 'completed'
         ? { ...answer, result: toJson(await run.result(options)) }
         : answer
@@ -97,12 +93,12 @@ export const RUN_ROUTES: Routes = {
     answer: async (services, { query, options }) => {
       const { workflow, order, offset, limit } = query
       const events = [...(await services.histories.read(workflow, runOf(services, query), options)).entries()]
-      const page = new PageBuilder<RunEventItem>(limit)
-      for (const [index, event] of (order === 'asc' ? events : events.toReversed()).slice(offset)) {
-        if (page.isFull) return { items: page.items, total: events.length, next: offset + page.items.length }
-        page.add(eventItem(event, index, query))
-      }
-      return { items: page.items, total: events.length }
+      const page = await pageOf((order === 'asc' ? events : events.toReversed()).slice(offset), {
+        limit,
+        itemOf: ([index, event]) => eventItem(event, index, query),
+        cursorOf: (_last, [index]) => (order === 'asc' ? index : events.length - 1 - index),
+      })
+      return { ...page, total: events.length }
     },
   }),
   'GET /api/run/stream': routeOf(STREAM_RUN, onRun('read'), {
@@ -157,8 +153,12 @@ export const RUN_ROUTES: Routes = {
   }),
 }
 
-function onRun(right: Right): Target<typeof RUN, { readonly run: RunHandle }> {
-  return { access: { ...READ, right }, query: RUN, open: (services, { query }) => ({ run: runOf(services, query) }) }
+function onRun(right: Right): Target<typeof RUN, { readonly workflow: string; readonly run: RunHandle }> {
+  return {
+    access: { ...READ, right },
+    query: RUN,
+    open: (services, { query }) => ({ workflow: query.workflow, run: runOf(services, query) }),
+  }
 }
 
 function runOf({ troupe }: Services, { workflow, id }: ValuesOf<typeof RUN>): RunHandle {

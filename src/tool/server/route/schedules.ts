@@ -5,6 +5,7 @@ import type { ScheduleState, ScheduleTime } from '../../../api/message/schedule/
 import { notFound, PAYLOADS } from '../../operation/dataset.ts'
 import {
   BACKFILL_SCHEDULE,
+  LIST_SCHEDULES,
   PAUSE_SCHEDULE,
   REMOVE_SCHEDULE,
   RESUME_SCHEDULE,
@@ -17,26 +18,23 @@ import {
 import type { Changed } from '../schema/answer/basic.ts'
 import type { ScheduleItem } from '../schema/answer/schedules.ts'
 import { toJson } from '../schema/json-value.ts'
-import { listFields, pageOf } from './list.ts'
+import { listFields, sortedSlice } from './list.ts'
 import { routeOf } from './operation-route.ts'
 import { members, type Route, type Routes, route } from './route.ts'
 import { sentValue } from './sent.ts'
-import { onTroupe } from './targets.ts'
+import { onAll, onTroupe } from './targets.ts'
 
 const SHOWN_TIMES = 5
 const ADMIN = onTroupe('admin', 'queue')
 
 export const SCHEDULE_ROUTES: Routes = {
-  'GET /api/schedules': route({
-    summary: 'List schedules with their next times.',
-    access: { right: 'read', kind: 'queue' },
+  'GET /api/schedules': routeOf(LIST_SCHEDULES, onAll('queue'), {
     query: listFields('queue', 'id', 'missedCount'),
-    answer: async ({ troupe }, { query, options, may }) => {
-      const all = await troupe.schedules.list(options)
-      const shown = all.filter(
+    answer: async ({ perform, query, may }) => {
+      const shown = (await perform()).filter(
         ({ id, queue }) => `${queue} ${id}`.includes(query.filter) && may('read', 'queue', queue),
       )
-      return pageOf(shown.map(scheduleItem), query)
+      return sortedSlice(shown.map(scheduleItem), query)
     },
   }),
   'GET /api/schedule': route({

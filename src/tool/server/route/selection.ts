@@ -1,14 +1,15 @@
-/** Selects dead letters by reason, key, error and cause. The list and the actions use the same selection. */
+/** Selects dead letters by reason, key, error and cause. A count names the messages for a later action. */
 
-import { type DeadLetterOptions, type DeadLetterProgress, mentions } from '../../../api/message/queue/dead-letters.ts'
+import { type DeadLetterProgress, mentions } from '../../../api/message/queue/dead-letters.ts'
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import { defined } from '../../../base/argument.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type { CallOptions, DeathReason } from '../../../contract/contract.ts'
 import { type Field, type FieldsOf, integer, optionalText } from '../../operation/field.ts'
-import { DEAD_LETTERS, type QueuePart } from '../../operation/queues.ts'
+import { DEAD_LETTERS, type Sweep } from '../../operation/queues.ts'
 import type { ChangedSome, SelectionAnswer } from '../schema/answer/queues.ts'
+import type { QueuePart } from '../service/messages.ts'
 import type { Services } from '../service/services.ts'
 import { causeOf } from './cause.ts'
 import { messagesOf, SHOWN, Shown, shownUntil, totalOf, type What } from './shown.ts'
@@ -21,11 +22,11 @@ const MOST_AT_ONCE = 500
 const MOST_QUICK = 1000
 
 export interface Selection {
-  readonly reason: DeathReason | undefined
+  readonly reason?: DeathReason | undefined
   /** A part of the key. */
   readonly filter: string | undefined
   /** A text that the last error of the dead letter contains. */
-  readonly error: string | undefined
+  readonly error?: string | undefined
   readonly cause: string | undefined
 }
 
@@ -39,7 +40,12 @@ export type Limited = Portion & { readonly limit: number }
 
 export const LIMIT: Field<number> = integer('The most messages to change.', 0, 1e14, 1e14)
 
-/** The parameters of an action on dead letters. */
+/** Undefined for the default, which stands for all messages. */
+export function givenLimit(limit: number): number | undefined {
+  return limit === LIMIT.schema.default ? undefined : limit
+}
+
+/** The parameters that select messages for a count. */
 export const SELECTION_FIELDS: FieldsOf<Portion> = {
   reason: DEAD_LETTERS.reason,
   filter: optionalText('Only dead letters whose key contains this text.'),
@@ -60,12 +66,15 @@ export function isSelected(message: InspectedQueueMessage, selection: Selection)
   )
 }
 
+/** Calls an operation on dead letters. The operation itself selects by key, reason and error. */
+export type Sweeper = (sweep: Sweep & CallOptions & { readonly limit: number | undefined }) => Promise<number>
+
 /** Changes the selected dead letters for a limited time. */
 export async function changeSome(
-  { after, shown, limit, ...selection }: Limited,
+  { after, shown, limit, filter: part, cause }: Limited,
   { signal, ...options }: CallOptions,
   clock: Clock,
-  change: (options: DeadLetterOptions) => Promise<number>,
+  change: Sweeper,
 ): Promise<ChangedSome> {
   const stop = new AbortController()
   const end = clock.now() + LONGEST_MS
@@ -75,12 +84,11 @@ export async function changeSome(
     if (clock.now() >= end || signal?.aborted === true) stop.abort()
   }
   const counted = shown === undefined ? undefined : new Shown('dead', shown)
-  const filter: DeadLetterOptions['filter'] = (message) =>
-    isSelected(message, selection) && counted?.has(message) !== false
+  const filter: Sweep['filter'] = (message) =>
+    isSelected(message, { filter: part, cause }) && counted?.has(message) !== false
+  const sweep = { ...defined({ after }), ...((part ?? cause ?? shown) !== undefined && { filter }), onProgress }
   try {
-    return {
-      changed: await change({ ...options, ...defined({ after }), filter, limit, signal: stop.signal, onProgress }),
-    }
+    return { changed: await change({ ...options, ...sweep, limit: givenLimit(limit), signal: stop.signal }) }
   } catch (error) {
     if (error !== stop.signal.reason || last?.last === undefined) throw error
     return { changed: last.changed, next: last.last }

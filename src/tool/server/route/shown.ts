@@ -10,8 +10,7 @@ import { badArgument } from '../../../base/argument.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { type Field, optionalText } from '../../operation/field.ts'
-import type { QueuePart } from '../../operation/queues.ts'
-import { idOf, lastOf, partsOf, peekListed, shardsOf } from '../service/messages.ts'
+import { idOf, lastOf, partsOf, peekListed, type QueuePart, shardsOf } from '../service/messages.ts'
 
 /** The states in the order in which messages pass through them, so that a scan meets a message that moves on. */
 const STATES = {

@@ -27,6 +27,11 @@ export function onTroupe(right: Right, kind: Kind): Target<By<never>, Troupe> {
   return { access: { right, kind, ...(kind !== 'cluster' && { name: kind }) }, query: {}, open: ({ troupe }) => troupe }
 }
 
+/** For a list of datasets, which shows only those that the token may read. */
+export function onAll(kind: Kind): Target<By<never>, Troupe> {
+  return { ...onTroupe('read', kind), access: { right: 'read', kind } }
+}
+
 export function onMap(right: Right, { alsoReads, open = handleOf, ...use }: MapUse = {}): MapTarget {
   const rights: readonly Right[] = alsoReads === true ? [right, 'read'] : [right]
   return {

@@ -13,7 +13,7 @@ import type { ChangedSome } from '../schema/answer/queues.ts'
 import type { TaskItem, TasksAnswer } from '../schema/answer/tasks.ts'
 import type { Services } from '../service/services.ts'
 import { type Call, type Route, type Routes, route } from './route.ts'
-import { LIMIT } from './selection.ts'
+import { givenLimit } from './selection.ts'
 
 export const BACKGROUND: Field<boolean> = flag(
   'Whether the server does the whole action, also after the client has gone. If that takes long, the answer names a `task`.',
@@ -83,18 +83,17 @@ interface Range {
 /** Does one portion of an action. With `background`, a task does all of them. */
 export function inPortions(
   { tasks, namespace }: Services,
-  { query, options }: Call<Range & { readonly queue: string; readonly background: boolean }>,
+  { query, options }: Omit<Call<Range & { readonly queue: string; readonly background: boolean }>, 'undo'>,
   action: TaskItem['action'],
   change: (range: Range, options: CallOptions) => Promise<ChangedSome>,
 ): Promise<ChangedSome> {
   const { queue, after, limit, background } = query
   if (!background) return change({ after, limit }, options)
-  const total = limit === LIMIT.schema.default ? undefined : limit
   return tasks.start({
     namespace,
     queue,
     action,
-    ...defined({ total }),
+    ...defined({ total: givenLimit(limit) }),
     portion: ({ changed, next = after }, signal) =>
       change({ after: next, limit: limit - changed }, { ...options, signal }),
   })

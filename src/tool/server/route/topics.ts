@@ -6,36 +6,32 @@ import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../../contrac
 import { recordsBehind } from '../../../contract/convention/topic.ts'
 import { definitionOf, existingTopic, PAYLOADS, TOPIC } from '../../operation/dataset.ts'
 import { integer } from '../../operation/field.ts'
-import { DELETE_GROUP, DELETE_TOPIC } from '../../operation/topics.ts'
+import { DELETE_GROUP, DELETE_TOPIC, LIST_GROUPS, LIST_TOPICS } from '../../operation/topics.ts'
 import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../schema/answer/topics.ts'
 import { VALUE_LIMIT, valueItem } from '../schema/message.ts'
-import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
+import { listed, listFields, sortedSlice } from './list.ts'
 import { routeOf } from './operation-route.ts'
+import { pageOf } from './page.ts'
 import { FROM, resumed } from './resumed.ts'
 import { type Call, type Routes, route } from './route.ts'
-import { onTopic } from './targets.ts'
+import { onAll, onTopic } from './targets.ts'
 
 /** How many records a request has in memory at the same time. Each record may have a megabyte. */
 const MOST_AT_ONCE = 32
 
 export const TOPIC_ROUTES: Routes = {
-  'GET /api/topics': route({
-    summary: 'List topics with the size of their records and the lag of their groups.',
-    access: { right: 'read', kind: 'topic' },
+  'GET /api/topics': routeOf(LIST_TOPICS, onAll('topic'), {
+    note: 'Each has the size of its records and the lag of its groups.',
     query: listFields('topic', 'partitions', 'records', 'bytes', 'groups', 'lagRecords', 'lagMs'),
-    answer: async ({ troupe }, { query, options, may }) => {
-      const all = await troupe.cluster.topics(options)
-      const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'topic', name))
-      return pageOf(await Promise.all(shown.map((topic) => topicItem(troupe, topic, options))), query)
+    answer: async ({ perform, subject: troupe, query, options, may }) => {
+      const shown = listed('topic', await perform(), { query, may })
+      return sortedSlice(await Promise.all(shown.map((topic) => topicItem(troupe, topic, options))), query)
     },
   }),
-  'GET /api/topic': route({
-    summary: 'Describe the partitions and consumer groups of a topic.',
-    access: { right: 'read', kind: 'topic', name: 'topic' },
-    query: { topic: TOPIC },
-    answer: async ({ troupe }, { query: { topic: name }, options }) => {
-      const topic = await existingTopic(troupe, name, options)
-      const [partitions, groups] = await Promise.all([topic.partitions(options), topic.groups(options)])
+  'GET /api/topic': routeOf(LIST_GROUPS, onTopic('read'), {
+    note: 'The answer also describes the partitions of the topic.',
+    answer: async ({ perform, subject: topic, query: { topic: name }, options }) => {
+      const [partitions, groups] = await Promise.all([topic.partitions(options), perform()])
       return { topic: name, partitions: partitions.map(partitionItem), groups: groups.map(groupItem) }
     },
   }),
@@ -78,12 +74,11 @@ export const TOPIC_ROUTES: Routes = {
     answer: async ({ troupe }, { query, options }) => {
       const { partition, offset, limit, payloads } = query
       const topic = await existingTopic(troupe, query.topic, options)
-      const page = new PageBuilder<RecordItem>(limit)
-      for await (const record of recordsOf(topic, { ...options, partition, from: BigInt(offset) })) {
-        if (page.isFull) return { items: page.items, next: Number(record.offset) }
-        page.add(recordItem(record, payloads, query.valueLimit))
-      }
-      return { items: page.items }
+      return pageOf(recordsOf(topic, { ...options, partition, from: BigInt(offset) }), {
+        limit,
+        itemOf: (record) => recordItem(record, payloads, query.valueLimit),
+        cursorOf: (_last, following) => Number(following.offset),
+      })
     },
   }),
 }

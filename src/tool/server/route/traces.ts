@@ -1,16 +1,13 @@
-import { badArgument } from '../../../base/argument.ts'
-import { TroupeError } from '../../../base/error.ts'
 import { readOtlpTraces } from '../../../telemetry/trace/otlp-reader.ts'
-import { LIST_TRACES } from '../../operation/cluster.ts'
-import { integer, text, textOrEmpty } from '../../operation/field.ts'
+import { LIST_TRACES, SHOW_TRACE } from '../../operation/cluster.ts'
+import { integer, textOrEmpty } from '../../operation/field.ts'
 import { parseAnyJson } from '../schema/json-value.ts'
 import type { Services } from '../service/services.ts'
 import { routeOf } from './operation-route.ts'
 import { type Routes, route } from './route.ts'
+import { onTroupe } from './targets.ts'
 
-const READ = { right: 'read', kind: 'cluster' } as const
-const TRACES = { access: READ, query: {}, open: ({ traces }: Services) => traces }
-const TRACE_ID = /^[0-9a-f]{32}$/
+const TRACES = { ...onTroupe('read', 'cluster'), open: ({ traces }: Services) => traces }
 
 export const TRACE_ROUTES: Routes = {
   'GET /api/traces': routeOf(LIST_TRACES, TRACES, {
@@ -22,21 +19,7 @@ export const TRACE_ROUTES: Routes = {
     },
     answer: ({ perform, query: { filter, limit } }) => perform({ text: filter, limit }),
   }),
-  'GET /api/trace': route({
-    summary: 'Show all spans of a trace.',
-    access: READ,
-    query: { id: text('The id of the trace: 32 hexadecimal digits.') },
-    answer: async ({ traces }, { query, options }) => {
-      const id = query.id.toLowerCase()
-      if (!TRACE_ID.test(id)) throw badArgument('id', '32 hexadecimal digits', query.id)
-      const trace = await traces.find(id, options)
-      if (trace.spans.length > 0) return trace
-      throw new TroupeError(
-        'NOT_FOUND',
-        `no node that answers has the trace ${id}: it is too old, or was not sampled. To see a new one, run the work again inside \`troupe.trace\``,
-      )
-    },
-  }),
+  'GET /api/trace': routeOf(SHOW_TRACE, TRACES, { answer: ({ perform }) => perform() }),
   'POST /v1/traces': route({
     summary: 'Take spans of the application by OTLP/HTTP with JSON, to show them among those of Troupe.',
     access: { right: 'write', kind: 'cluster' },

@@ -13,6 +13,7 @@ import {
   DELETE_RUNS,
   KILL_RUNS,
   LIST_RUNS,
+  LIST_WORKFLOWS,
   RESUME_RUNS,
   RETRY_RUNS,
   type RunsOrder,
@@ -21,10 +22,11 @@ import {
 import { MissingGrants } from '../access/grant.ts'
 import type { DeletedRunsAnswer, RunItem } from '../schema/answer/workflows.ts'
 import { runItem } from '../schema/run.ts'
-import { isListed, listFields, pageOf } from './list.ts'
+import { listed, listFields, sortedSlice } from './list.ts'
 import { routeOf } from './operation-route.ts'
-import { type Route, type Routes, route } from './route.ts'
-import { onTroupe } from './targets.ts'
+import { pageOf } from './page.ts'
+import type { Route, Routes } from './route.ts'
+import { onAll, onTroupe } from './targets.ts'
 import { BACKGROUND, retryInBackground } from './tasks.ts'
 
 const CURSOR = /^(\d{1,15}),([^,]+),(.+)$/s
@@ -32,20 +34,16 @@ const CURSOR = /^(\d{1,15}),([^,]+),(.+)$/s
 type MayRead = (workflow: string) => boolean
 
 export const WORKFLOW_ROUTES: Routes = {
-  'GET /api/workflows': route({
-    summary: 'List the workflows that have runs, and count these by state.',
-    access: { right: 'read', kind: 'workflow' },
+  'GET /api/workflows': routeOf(LIST_WORKFLOWS, onAll('workflow'), {
     query: {
       ...listFields('workflow', 'programs'),
       countLimit: integer('The number at which the count of a state stops.', 0, 10_000, 1_000),
     },
-    answer: async ({ troupe: { workflows } }, { query, options, may }) => {
-      const { filter, countLimit } = query
-      const all = await workflows.summary({ ...options, limit: 0 })
-      const shown = all.filter(({ workflow }) => isListed(workflow, filter) && may('read', 'workflow', workflow))
-      const { items, total } = pageOf(shown, query)
-      const counted = items.map(({ workflow }) => workflows.summary({ ...options, workflow, limit: countLimit }))
-      return { items: (await Promise.all(counted)).flat().map((item) => ({ ...item, countLimit })), total }
+    answer: async ({ perform, query, may }) => {
+      const all = (await perform({ countLimit: 0 })).map((each) => ({ ...each, name: each.workflow }))
+      const { items, total } = sortedSlice(listed('workflow', all, { query, may }), query)
+      const counted = items.map(({ workflow }) => perform({ workflow, countLimit: query.countLimit }))
+      return { items: (await Promise.all(counted)).flat(), total }
     },
   }),
   'GET /api/runs': routeOf(LIST_RUNS, onTroupe('read', 'workflow'), {
@@ -60,11 +58,13 @@ export const WORKFLOW_ROUTES: Routes = {
       // Only a grant for all workflows fits the empty name.
       const found =
         workflow !== undefined || mayRead('')
-          ? await collect(perform(page))
+          ? perform(page)
           : await readableRuns(troupe, (name) => perform({ ...page, workflow: name }), mayRead, options)
-      const items = found.slice(0, limit).map((run) => runItem(run, payloads))
-      const last = found.length > limit ? items.at(-1) : undefined
-      return { items, ...(last && { next: `${last.startedAt},${last.workflow},${last.id}` }) }
+      return pageOf(found, {
+        limit,
+        itemOf: (run) => runItem(run, payloads),
+        cursorOf: (last) => `${last.startedAt},${last.workflow},${last.id}`,
+      })
     },
   }),
   'GET /api/runs/watch': routeOf(WATCH_RUNS, onTroupe('read', 'workflow'), {

@@ -1,15 +1,28 @@
 /** Reads the messages of a queue for tools, also from an engine that cannot list those that workers have. */
 
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
-import type { PeekOptions } from '../../../api/message/queue/troupe-queue.ts'
+import type { PeekOptions, TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import { messageId, readMessageId } from '../../../contract/convention/message.ts'
-import type { QueuePart } from '../../operation/queues.ts'
+
+/** The calls with which routes count and remove messages. */
+export type QueuePart = Pick<TroupeQueue<unknown>, 'name' | 'stats' | 'peek' | 'remove'>
+
+/** Returns a queue that seems to have only the messages of a key; the whole queue if `key` is undefined. */
+export function ofKey(queue: QueuePart, key: string | undefined): QueuePart {
+  if (key === undefined) return queue
+  return {
+    name: queue.name,
+    stats: (options) => queue.stats({ ...options, key }),
+    peek: (options) => queue.peek({ ...options, key }),
+    remove: (id, options) => queue.remove(id, options),
+  }
+}
 
 /** @param unlisted called instead of a rejection if the engine cannot list the state `leased` */
-export async function* peekListed(
-  queue: QueuePart,
-  options: PeekOptions,
+export async function* peekListed<Options extends PeekOptions>(
+  queue: { peek(options: NoInfer<Options>): AsyncIterable<InspectedQueueMessage> },
+  options: Options,
   unlisted: (refusal: TroupeError) => void | Promise<void> = () => {},
 ): AsyncGenerator<InspectedQueueMessage> {
   try {

@@ -1,8 +1,9 @@
 /** The HTTP API and the command line read the same fields. */
 
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
+import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
 import { PeerServers } from '../../../../src/tool/server/service/peer-servers.ts'
 import { FakeTerminal } from '../cli/fake-terminal.ts'
 import { TestApi } from '../server/api.ts'
@@ -127,4 +128,32 @@ test.each([
 test('a token without a namespace cannot delete the schedule of a namespace by its stored name', async () => {
   await api.within('shop').schedule(defineQueue('jobs'), 's', { every: '1h' }, { value: 1 })
   expect(await api.ask('POST /api/schedule/delete?queue=shop~jobs&id=s')).toMatchObject({ status: 400 })
+})
+
+test('on an engine that cannot remove single dead letters, a route and a command purge all of them or none', async () => {
+  const driver = memoryDriver()
+  const lacking = { ...driver, messages: Object.assign(driver.messages ?? {}, { forget: undefined }) } as typeof driver
+  const [server, tool] = [await TestApi.open(undefined, { driver: lacking }), new FakeTerminal({ driver: lacking })]
+  onTestFinished(() => Promise.all([server.close(), tool.troupe.close()]).then(() => {}))
+  const queue = tool.troupe.queue(defineQueue('jobs'))
+  const bury = async (): Promise<void> => {
+    await queue.send(1, { ttl: 1 })
+    await expect.poll(async () => (await queue.stats()).dead).toBe(1)
+  }
+  await bury()
+  for (const selection of ['reason=attempts', 'key=k', 'limit=0']) {
+    expect(await server.ask(`POST /api/queue/purge${JOBS}&what=dead&${selection}`)).toMatchObject({
+      body: { error: { code: 'UNSUPPORTED' } },
+    })
+    expect(await tool.run(`queue purge jobs --what dead --${selection}`)).toBe(1)
+  }
+  expect(await tool.run('queue purge jobs --what dead --dry-run')).toBe(1)
+  expect(await server.get('POST /api/queue/purge', `${JOBS}&what=dead`)).toEqual({ changed: 1 })
+  await bury()
+  expect([await tool.run('queue purge jobs --what dead'), tool.out]).toEqual([0, ['1 removed']])
+})
+
+test.each(['map scan m', 'queue peek jobs', 'queue redrive jobs'])('`troupe %s` takes the limit 0', async (line) => {
+  await terminal.run('queue send jobs 1')
+  expect(await terminal.run(`${line} --limit 0`)).toBe(0)
 })

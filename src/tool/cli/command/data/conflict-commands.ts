@@ -1,27 +1,17 @@
 /** `troupe conflicts` and `troupe settle`: conflicts in eventually consistent maps. */
 
 import type { ConflictingValue, MapConflict } from '../../../../api/data/map/eventual-map.ts'
-import { eventualMap } from '../../../../api/data/map/map-kind.ts'
-import { defined } from '../../../../base/argument.ts'
-import { PREFIX, SETTLE_CONFLICT } from '../../../operation/maps.ts'
-import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
+import { LIST_CONFLICTS, SETTLE_CONFLICT } from '../../../operation/maps.ts'
 import { emptyMapNote } from '../../client/map-name.ts'
 import { commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
 import type { Command } from '../../line/command.ts'
-import { flagsOf } from '../../line/option-flag.ts'
 import { failed, forPeople } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
 import { row, show } from '../../terminal/text.ts'
 
-const list: Command = {
+const list = commandOf(LIST_CONFLICTS, ON_CLUSTER, {
   name: 'conflicts',
-  summary: 'list the keys of an eventually consistent map whose values are in conflict',
   parameters: ['MAP'],
-  flags: {
-    ...flagsOf({ prefix: PREFIX }),
-    limit: { value: 'N', help: 'print at most N; default: all' },
-    ...CLIENT_FLAGS,
-  },
   examples: [
     ['troupe conflicts online', 'each value on a line, the newest first'],
     ['troupe conflicts online --json | wc -l', 'how many keys are in conflict'],
@@ -30,18 +20,16 @@ const list: Command = {
     'A last-writer-wins map shows the values that lost a conflict for a day.',
     'In a `crdt` value, each line ends with the path of its register.',
   ],
-  run: onCluster(async function* (client, line) {
-    const map = eventualMap(client, line.parameter(0))
-    const options = defined({ prefix: line.text('prefix'), limit: line.count('limit') })
+  run: async function* ({ perform, subject: client, input }) {
     let keys = 0
-    for await (const conflict of map.conflicts({ ...callOptions(line), ...options })) {
+    for await (const conflict of perform()) {
       keys++
       yield { json: conflict, text: () => conflictText(conflict) }
     }
     yield forPeople(keys === 1 ? '1 key in conflict' : `${keys} keys in conflict`)
-    if (keys === 0) yield { note: await emptyMapNote(client, { name: line.parameter(0), kind: 'eventual' }) }
-  }),
-}
+    if (keys === 0) yield { note: await emptyMapNote(client, { name: input.map, kind: 'eventual' }) }
+  },
+})
 
 const settle = commandOf(SETTLE_CONFLICT, ON_CLUSTER, {
   name: 'settle',

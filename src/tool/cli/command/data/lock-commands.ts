@@ -4,17 +4,13 @@ import { hostname } from 'node:os'
 import type { Lock, LockState, ReadWriteLockOptions } from '../../../../api/data/lock/lock.ts'
 import { defined } from '../../../../base/argument.ts'
 import { aborted } from '../../../../call/aborts.ts'
+import { LIST_LOCKS } from '../../../operation/cluster.ts'
 import { isWorkflowLock } from '../../../server/workflow/data.ts'
-import {
-  CLIENT_FLAGS,
-  CREDENTIAL_FLAGS,
-  callOptions,
-  childEnvironment,
-  onCluster,
-} from '../../client/client-command.ts'
+import { CLIENT_FLAGS, CREDENTIAL_FLAGS, childEnvironment, onCluster } from '../../client/client-command.ts'
+import { commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { failed, following, listing, type Result, type Results } from '../../line/result.ts'
+import { failed, following, listing, type Result } from '../../line/result.ts'
 import { CommandNotRunnable, NOT_FOUND, runChild } from '../../terminal/child-process.ts'
 import { row, show } from '../../terminal/text.ts'
 
@@ -52,14 +48,12 @@ the exit code is 1.`,
   run: onCluster(holdLock),
 }
 
-const locks: Command = {
+const locks = commandOf(LIST_LOCKS, ON_CLUSTER, {
   name: 'locks',
-  summary: 'list locks and their holders',
   parameters: ['[NAME]'],
   flags: {
     watch: { help: 'with NAME: print the holder now and after each change, until Ctrl-C' },
     own: { help: 'list the locks of workflows too' },
-    ...CLIENT_FLAGS,
   },
   examples: [
     ['troupe locks', 'all locks that are held'],
@@ -70,10 +64,9 @@ const locks: Command = {
 description.`,
   ],
   awaits: () => undefined,
-  run: onCluster((client, line, terminal) =>
-    line.has('watch') ? watchLock(client, line, terminal) : listLocks(client, line),
-  ),
-}
+  run: async ({ perform, subject: client, line, terminal }) =>
+    line.has('watch') ? watchLock(client, line, terminal) : locksResult(await perform(), line),
+})
 
 export const LOCK_COMMANDS: readonly Command[] = [lock, locks]
 
@@ -147,9 +140,8 @@ async function runWhileHolding(held: Lock, line: CommandLine, terminal: Terminal
   }
 }
 
-async function listLocks(client: Client, line: CommandLine): Promise<Result> {
+function locksResult(all: readonly LockState[], line: CommandLine): Result {
   const name = line.parameter(0)
-  const all = await client.cluster.locks(callOptions(line))
   const found = all.filter((state) =>
     name === '' ? line.has('own') || !isWorkflowLock(state.name) : state.name === name,
   )
@@ -157,7 +149,7 @@ async function listLocks(client: Client, line: CommandLine): Promise<Result> {
   return listing(found, none, [['LOCK', 'TOKEN', 'WAITING', 'VALUE'], ...found.flatMap(lockRows)])
 }
 
-function watchLock(client: Client, line: CommandLine, terminal: Terminal): Results {
+function watchLock(client: Client, line: CommandLine, terminal: Terminal): AsyncIterable<Result> {
   const name = line.parameter(0)
   if (name === '') throw line.wrong('--watch needs NAME, the lock to watch')
   const signal = terminal.interruption()

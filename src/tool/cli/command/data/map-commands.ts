@@ -6,29 +6,19 @@ import { hasCrdtValue, mapOfKind } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { lossIn } from '../../../../base/value/lost-value.ts'
-import { CLEAR_MAP, DELETE_KEY, GET_KEY, PREFIX, SET_KEY } from '../../../operation/maps.ts'
-import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
-import { KIND_FLAG } from '../../client/dataset.ts'
-import { CONFIRMED, commandOf } from '../../client/operation-command.ts'
-import { type NamedHandle, onMap, READ_FLAG } from '../../client/with-map.ts'
-import type { Command, Terminal } from '../../line/command.ts'
-import type { CommandLine } from '../../line/command-line.ts'
-import { flagsOf } from '../../line/option-flag.ts'
-import { following, listing, type Result, type Results } from '../../line/result.ts'
+import { CLEAR_MAP, DELETE_KEY, GET_KEY, LIST_MAPS, SCAN_MAP, SET_KEY, WATCH_MAP } from '../../../operation/maps.ts'
+import { CONFIRMED, commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
+import { onMap, READ_FLAG } from '../../client/with-map.ts'
+import type { Command } from '../../line/command.ts'
+import { following, listing, type Result } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
 import { row, show } from '../../terminal/text.ts'
 import { deletedResult, entryResult, SHOWN_AS, valueResult } from './key-result.ts'
 
-const PREFIX_FLAG = flagsOf({ prefix: PREFIX })
-
-const list: Command = {
+const list = commandOf(LIST_MAPS, ON_CLUSTER, {
   name: 'maps',
-  summary: 'list the maps and the number of their keys',
   parameters: [],
-  flags: {
-    own: { help: "list Troupe's own maps too, whose names begin with troupe/" },
-    ...CLIENT_FLAGS,
-  },
+  flags: { own: { help: "list Troupe's own maps too, whose names begin with troupe/" } },
   examples: [['troupe maps', 'one line per map']],
   notes: [
     'A map exists while it has keys.',
@@ -37,14 +27,13 @@ but 'map clear' also take the short name events, and find the map of any kind. I
 the plain one, which has no options; if that is empty, give the full name or --kind. The full name of a plain map is
 events@+hash.`,
   ],
-  run: onCluster(async (client, line) => {
-    const found = await client.cluster.maps(callOptions(line))
-    const shown = found.filter(({ name }) => line.has('own') || !name.startsWith('troupe/'))
+  run: async ({ perform, line }) => {
+    const shown = (await perform()).filter(({ name }) => line.has('own') || !name.startsWith('troupe/'))
     const hasOptions = shown.some((map) => optionsText(map) !== '')
     const rows = shown.map((map) => [map.name, String(map.keys), map.kind, ...(hasOptions ? [optionsText(map)] : [])])
     return listing(shown, 'there are no maps', [['MAP', 'KEYS', 'KIND', ...(hasOptions ? ['OPTIONS'] : [])], ...rows])
-  }),
-}
+  },
+})
 
 const get = commandOf(GET_KEY, onMap('read', mapOfKind), {
   name: 'map get',
@@ -111,19 +100,14 @@ const clear = commandOf(CLEAR_MAP, onMap('clear'), {
   run: async ({ perform, subject: map }) => deletedResult(map, await perform()),
 })
 
-const scan: Command = {
+const scan = commandOf(SCAN_MAP, onMap('read', mapOfKind), {
   name: 'map scan',
-  summary: 'print keys and values in key order',
   parameters: ['MAP'],
   flags: {
-    ...PREFIX_FLAG,
     from: { value: 'KEY', help: 'begin at this key; default: the first' },
     until: { value: 'KEY', help: 'end before this key; default: after the last' },
     reverse: { help: 'from the last key to the first' },
-    limit: { value: 'N', help: 'print at most N; default: all' },
     ...READ_FLAG,
-    ...KIND_FLAG,
-    ...CLIENT_FLAGS,
   },
   examples: [
     ['troupe map scan users', 'all entries'],
@@ -132,22 +116,31 @@ const scan: Command = {
     ['troupe map scan users --json | jq .key', 'one JSON document per line'],
   ],
   notes: [SHOWN_AS],
-  run: onMap('read', mapOfKind).open(scanMap),
-}
+  run: async function* ({ perform, subject: map, line }) {
+    const range = { from: line.text('from'), until: line.text('until'), reverse: line.has('reverse') || undefined }
+    let [keys, lost] = [0, 0]
+    for await (const entry of perform(defined({ ...range, read: line.readLevel('read') }))) {
+      const loss = lossIn(entry)
+      keys++
+      if (loss !== undefined) lost++
+      yield loss === undefined ? entryResult(entry) : { note: `troupe: ${loss}` }
+    }
+    if (keys === 0) yield { note: await map.emptyNote() }
+    if (lost > 0)
+      throw new TroupeError('DATA_DAMAGED', `the scan lacks ${lost} of ${keys} keys: set them again, or delete them`)
+  },
+})
 
-const watch: Command = {
+const watch = commandOf(WATCH_MAP, onMap('read'), {
   name: 'map watch',
-  summary: 'print changes as they happen, until Ctrl-C',
   parameters: ['MAP'],
+  isUntimed: true,
   flags: {
-    ...PREFIX_FLAG,
     from: { value: 'POSITION', help: 'begin after this revision or cursor; default: now' },
     limit: { value: 'N', help: 'end after N changes' },
-    ...KIND_FLAG,
-    ...UNTIMED_FLAGS,
   },
   examples: [
-    ['troupe map watch users', 'from now on'],
+    ['troupe map watch users', 'from now on, until Ctrl-C'],
     ['troupe map watch users --json | jq .cursor', 'with --from, a cursor resumes after its change'],
     ['troupe map watch users --from 1700000000000000', 'all changes since this revision'],
   ],
@@ -156,8 +149,20 @@ const watch: Command = {
     'When a node is lost, the watch continues on another node and misses no change.',
   ],
   awaits: (line) => `a change of the map ${line.parameter(0)}`,
-  run: onMap('read').open(watchMap),
-}
+  run: ({ perform, subject: map, line, terminal }) => {
+    const signal = terminal.interruption()
+    const position = line.text('from')
+    const from = position !== undefined && /^\d+$/.test(position) ? BigInt(position) : position
+    const changes = perform({ signal, ...defined({ from }) })
+    let wantsNote = !line.has('json')
+    // The watch must not wait for the note, or it would miss changes.
+    void map.emptyNote().then((note) => note !== undefined && wantsNote && terminal.printError(note))
+    return following(line, signal, changes, (change) => {
+      wantsNote = false
+      return changeResult(change)
+    })
+  },
+})
 
 export const MAP_COMMANDS: readonly Command[] = [list, get, set, remove, clear, scan, watch]
 
@@ -166,38 +171,6 @@ function optionsText({ ttl, limit }: Lifetime): string {
   return Object.entries(options)
     .map(([name, value]) => `${name}=${value}`)
     .join(' ')
-}
-
-async function* scanMap(map: NamedHandle, line: CommandLine): AsyncGenerator<Result> {
-  const entries = map.scan({
-    ...callOptions(line),
-    ...defined({ prefix: line.text('prefix'), from: line.text('from'), until: line.text('until') }),
-    ...defined({ limit: line.count('limit'), read: line.readLevel('read'), reverse: line.has('reverse') || undefined }),
-  })
-  let [keys, lost] = [0, 0]
-  for await (const entry of entries) {
-    const loss = lossIn(entry)
-    keys++
-    if (loss !== undefined) lost++
-    yield loss === undefined ? entryResult(entry) : { note: `troupe: ${loss}` }
-  }
-  if (keys === 0) yield { note: await map.emptyNote() }
-  if (lost > 0)
-    throw new TroupeError('DATA_DAMAGED', `the scan lacks ${lost} of ${keys} keys: set them again, or delete them`)
-}
-
-function watchMap(map: NamedHandle, line: CommandLine, terminal: Terminal): Results {
-  const signal = terminal.interruption()
-  const position = line.text('from')
-  const from = position !== undefined && /^\d+$/.test(position) ? BigInt(position) : position
-  const changes = map.watch({ signal, ...defined({ prefix: line.text('prefix'), from }) })
-  let wantsNote = !line.has('json')
-  // The watch must not wait for the note, or it would miss changes.
-  void map.emptyNote().then((note) => note !== undefined && wantsNote && terminal.printError(note))
-  return following(line, signal, changes, (change) => {
-    wantsNote = false
-    return changeResult(change)
-  })
 }
 
 function changeResult(change: MapChange<unknown>): Result {

@@ -5,7 +5,13 @@ import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import { LATEST_MS } from '../../../../base/argument.ts'
 import type { MessageHolder } from '../../../../contract/contract.ts'
 import { queueNamed } from '../../../operation/dataset.ts'
-import { INSPECT_MESSAGE, KEY, MESSAGE_NAME, ofKey, REMOVE_MESSAGE, SEND_MESSAGE } from '../../../operation/queues.ts'
+import {
+  INSPECT_MESSAGE,
+  MESSAGE_NAME,
+  PEEK_MESSAGES,
+  REMOVE_MESSAGE,
+  SEND_MESSAGE,
+} from '../../../operation/queues.ts'
 import { peekListed } from '../../../server/service/messages.ts'
 import { CLIENT_FLAGS, callOptions } from '../../client/client-command.ts'
 import { commandOf, onSubject } from '../../client/operation-command.ts'
@@ -65,15 +71,11 @@ names it, and says from which line on nothing was sent.`,
   },
 })
 
-const peek: Command = {
+const peek = commandOf(PEEK_MESSAGES, ON_QUEUE, {
   name: 'queue peek',
-  summary: 'print messages without taking them',
   parameters: ['QUEUE'],
   flags: {
     state: { value: 'STATE', help: 'only waiting, delayed, leased or dead messages; default: all but dead letters' },
-    ...flagsOf({ key: KEY }),
-    limit: { value: 'N', help: 'print at most N; default 100' },
-    ...CLIENT_FLAGS,
   },
   examples: [
     ['troupe queue peek emails --limit 10', 'ten waiting messages, oldest first in each shard'],
@@ -85,11 +87,8 @@ const peek: Command = {
 and a message that a worker has ('leased') has the worker's name, the attempt, and how long that has taken so far.
 Messages that are not due yet come last, with the time of their next attempt.`,
   ],
-  run: ON_QUEUE.open(async function* (whole, line, terminal) {
-    const key = line.text('key')
-    const queue = ofKey(whole, key)
+  run: async function* ({ perform, subject: queue, input: { key, limit = PEEK_LIMIT }, line, terminal }) {
     const wanted = line.choice('state', STATES)
-    const limit = line.count('limit') ?? PEEK_LIMIT
     // Read one more message, to learn whether the list is whole.
     let left = limit + 1
     const unlisted = (refusal: Error): void => {
@@ -98,7 +97,7 @@ Messages that are not due yet come last, with the time of their next attempt.`,
     }
     for (const state of wanted === undefined ? OPEN_STATES : [wanted]) {
       if (left === 0) break
-      for await (const message of peekListed(queue, { ...callOptions(line), state, limit: left }, unlisted)) {
+      for await (const message of peekListed({ peek: perform }, { state, limit: left }, unlisted)) {
         left -= 1
         if (left > 0) yield { json: message, text: () => messageText(message) }
       }
@@ -108,8 +107,8 @@ Messages that are not due yet come last, with the time of their next attempt.`,
     const { dead } = (wanted ?? key) === undefined ? await queue.stats(callOptions(line)) : { dead: 0 }
     if (dead > 0)
       terminal.printError(`troupe: dead letters: ${dead}. See 'troupe queue peek ${queue.name} --state dead'`)
-  }),
-}
+  },
+})
 
 const inspect = commandOf(INSPECT_MESSAGE, ON_QUEUE, {
   name: 'queue inspect',

@@ -1,28 +1,27 @@
 /** `troupe queues`, and the commands on whole queues: `stats`, `pause`, `resume`, `purge`, `delete` and `redrive`. */
 
-import type { DeadLetterOptions, DeadLetterProgress } from '../../../../api/message/queue/dead-letters.ts'
+import type { DeadLetterProgress } from '../../../../api/message/queue/dead-letters.ts'
 import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import { defined } from '../../../../base/argument.ts'
 import type { NamedQueueStats, QueueStats } from '../../../../contract/contract.ts'
 import { queueNamed } from '../../../operation/dataset.ts'
 import {
-  DEAD_LETTERS,
+  COUNT_MESSAGES,
   DELETE_QUEUE,
-  KEY,
-  ofKey,
+  LIST_QUEUES,
   PAUSE_QUEUE,
-  REDRIVE_TO,
+  PURGE_QUEUE,
+  REDRIVE_QUEUE,
   RESUME_QUEUE,
-  WHAT,
+  type Sweep,
 } from '../../../operation/queues.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
-import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
+import { callOptions, withClient } from '../../client/client-command.ts'
 import { checkQueue } from '../../client/dataset.ts'
-import { CONFIRMED, commandOf, type Target } from '../../client/operation-command.ts'
+import { CONFIRMED, commandOf, ON_CLUSTER, type Target } from '../../client/operation-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
-import { flagsOf } from '../../line/option-flag.ts'
 import { progressReporter } from '../../line/progress.ts'
 import { listing, type Result } from '../../line/result.ts'
 import { headersOf } from '../../line/value.ts'
@@ -43,25 +42,20 @@ export const ON_QUEUE: Target<TroupeQueue<unknown>> = {
 const REPORT_MS = 1000
 
 const DEAD_LETTER_FLAGS: Flags = {
-  ...flagsOf(DEAD_LETTERS),
-  ...flagsOf({ key: KEY }),
   header: { value: 'NAME=TEXT', help: 'only those with this header; may be repeated' },
   'died-after': { value: 'TIME', help: 'only those that died at this time or later, such as 2031-12-24T18:00Z' },
   'died-before': { value: 'TIME', help: 'only those that died before this time' },
-  limit: { value: 'N', help: 'at most N; default all' },
   'dry-run': { help: 'change nothing, and print how many dead letters match' },
 }
 
 const DEAD_LETTER_NOTE = `Progress is on standard error. Ctrl-C stops the command. Each dead letter is then
 either done or unchanged, and the same command continues with the rest.`
 
-const list: Command = {
+const list = commandOf(LIST_QUEUES, ON_CLUSTER, {
   name: 'queues',
-  summary: 'list the queues and their messages',
   parameters: [],
   flags: {
     own: { help: 'list the queues of workflows too, also if they are not paused and have no dead letters' },
-    ...CLIENT_FLAGS,
   },
   examples: [['troupe queues', 'one line per queue']],
   notes: [
@@ -70,29 +64,26 @@ if no worker runs, and 'troupe doctor' finds other causes. DELAYED counts messag
 their next attempt.`,
     'A queue exists after the first message was sent to it, or the first worker has started.',
   ],
-  run: onCluster(async (client, line) => {
-    const all = await client.cluster.queueStats(callOptions(line))
-    const found = line.has('own') ? all : all.filter(isShownQueue)
+  run: async ({ perform, line }) => {
+    const found = (await perform()).filter((queue) => line.has('own') || isShownQueue(queue))
     const heads = ['QUEUE', 'WAITING', 'DELAYED', 'UNDER WAY', 'DEAD', 'OLDEST', 'WORKERS', 'STATE']
     return listing(found, 'there are no queues', [heads, ...found.map(rowOf)])
-  }),
-}
+  },
+})
 
-const stats: Command = {
+const stats = commandOf(COUNT_MESSAGES, ON_QUEUE, {
   name: 'queue stats',
-  summary: 'count the messages and list the workers',
   parameters: ['QUEUE'],
-  flags: { ...flagsOf({ key: KEY }), ...CLIENT_FLAGS },
   examples: [
     ['troupe queue stats emails', 'counts and workers'],
     ['troupe queue stats emails --key tenant-7', 'the messages of one key'],
   ],
   notes: ['If the last poll of a worker is long ago, the worker may hang.'],
-  run: ON_QUEUE.open(async (queue, line) => {
-    const found = await ofKey(queue, line.text('key')).stats(callOptions(line))
+  run: async ({ perform }) => {
+    const found = await perform()
     return { json: found, text: statsText(found) }
-  }),
-}
+  },
+})
 
 const pause = commandOf(PAUSE_QUEUE, ON_QUEUE, {
   name: 'queue pause',
@@ -116,26 +107,24 @@ const resume = commandOf(RESUME_QUEUE, ON_QUEUE, {
   },
 })
 
-const purge: Command = {
+const purge = commandOf(PURGE_QUEUE, ON_QUEUE, {
   name: 'queue purge',
-  summary: 'remove messages for good',
   parameters: ['QUEUE'],
-  flags: { ...flagsOf({ what: WHAT }), ...DEAD_LETTER_FLAGS, ...CLIENT_FLAGS },
+  flags: DEAD_LETTER_FLAGS,
   examples: [
     ['troupe queue purge emails --key tenant-7', 'cancel the messages of one key'],
     ['troupe queue purge emails --what dead', 'dead letters only'],
     [`troupe queue purge emails --what dead --error 'no such user'`, 'those with this error'],
   ],
   notes: ['Prints the number of removed messages.', DEAD_LETTER_NOTE],
-  run: ON_QUEUE.open(async (queue, line, terminal) => {
-    const what = line.read('what', WHAT)
-    if (what === 'dead') return workThrough(line, terminal, 'removed', (options) => queue.purge(what, options))
-    const other = Object.keys(DEAD_LETTER_FLAGS).find((flag) => flag !== 'key' && line.has(flag))
+  run: async ({ perform, input: { what, key: _key, ...selection }, line, terminal }) => {
+    if (what === 'dead') return workThrough(line, terminal, 'removed', perform)
+    const other = [...Object.keys(selection), ...Object.keys(DEAD_LETTER_FLAGS)].find((flag) => line.has(flag))
     if (other !== undefined) throw line.wrong(`--${other} needs --what dead`)
-    const count = await ofKey(queue, line.text('key')).purge(what, callOptions(line))
+    const count = await perform()
     return { json: { removed: count }, text: `${count} removed` }
-  }),
-}
+  },
+})
 
 const remove = commandOf(DELETE_QUEUE, ON_QUEUE, {
   name: 'queue delete',
@@ -152,28 +141,22 @@ messages.`,
   },
 })
 
-const redrive: Command = {
+const redrive = commandOf(REDRIVE_QUEUE, ON_QUEUE, {
   name: 'queue redrive',
-  summary: 'send dead letters back to the queue, or to another one',
   parameters: ['QUEUE'],
-  flags: {
-    ...DEAD_LETTER_FLAGS,
-    ...flagsOf({ to: REDRIVE_TO }),
-    rate: { value: 'N', help: 'send at most N per second' },
-    ...CLIENT_FLAGS,
-  },
+  flags: { ...DEAD_LETTER_FLAGS, rate: { value: 'N', help: 'send at most N per second' } },
   examples: [
     ['troupe queue redrive emails --reason attempts --rate 100', '100 per second'],
     ['troupe queue redrive emails --error ECONNREFUSED --dry-run', 'how many have this error'],
     [`troupe queue redrive emails --error 'no such user' --to bounced`, 'to another queue'],
   ],
   notes: ['The oldest come first, and their attempts start at 0 again. Prints their number.', DEAD_LETTER_NOTE],
-  run: ON_QUEUE.open((queue, line, terminal) => {
-    const [to, limit] = [line.text('to'), line.count('rate', 1)]
-    const more = { ...(to && { to: queueNamed(to) }), ...(limit && { rate: { limit, per: 1000 } }) }
-    return workThrough(line, terminal, to ? 'moved' : 'redriven', (options) => queue.redrive({ ...options, ...more }))
-  }),
-}
+  run: ({ perform, input: { to }, line, terminal }) => {
+    const limit = line.count('rate', 1)
+    const more = limit && { rate: { limit, per: 1000 } }
+    return workThrough(line, terminal, to ? 'moved' : 'redriven', (sweep) => perform({ ...sweep, ...more }))
+  },
+})
 
 export const QUEUE_COMMANDS: readonly Command[] = [list, stats, pause, resume, purge, remove, redrive]
 
@@ -218,7 +201,7 @@ async function workThrough(
   line: CommandLine,
   terminal: Terminal,
   done: 'redriven' | 'moved' | 'removed',
-  work: (options: DeadLetterOptions) => Promise<number>,
+  work: (sweep: Sweep & { readonly signal: AbortSignal }) => Promise<number>,
 ): Promise<Result> {
   const signal = terminal.interruption()
   const report = progressReporter(terminal, REPORT_MS)
@@ -241,15 +224,11 @@ async function workThrough(
   }
 }
 
-function selectionOf(line: CommandLine): DeadLetterOptions {
-  const selection = defined({
-    reason: line.read('reason', DEAD_LETTERS.reason),
-    error: line.text('error'),
-    key: line.text('key'),
+function selectionOf(line: CommandLine): Sweep {
+  return defined({
+    ...headersOf(line),
     diedAfter: line.time('died-after'),
     diedBefore: line.time('died-before'),
-    limit: line.count('limit'),
     dryRun: line.has('dry-run') || undefined,
   })
-  return { ...callOptions(line), ...headersOf(line), ...selection }
 }

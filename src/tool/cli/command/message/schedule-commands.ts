@@ -7,6 +7,7 @@ import { nextFirings } from '../../../../platform/next-firings.ts'
 import { queueNamed } from '../../../operation/dataset.ts'
 import {
   BACKFILL_SCHEDULE,
+  LIST_SCHEDULES,
   PAUSE_SCHEDULE,
   REMOVE_SCHEDULE,
   RESUME_SCHEDULE,
@@ -14,7 +15,7 @@ import {
   SET_SCHEDULE,
   TRIGGER_SCHEDULE,
 } from '../../../operation/schedules.ts'
-import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import { commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
@@ -39,22 +40,20 @@ const TIME_FLAGS: Flags = {
   'time-zone': { value: 'ZONE', help: 'the time zone of --cron or of days, such as Europe/Berlin; default UTC' },
 }
 
-const list: Command = {
+const list = commandOf(LIST_SCHEDULES, ON_CLUSTER, {
   name: 'schedules',
-  summary: 'list the schedules and their next times',
   parameters: [],
-  flags: CLIENT_FLAGS,
   examples: [['troupe schedules', 'one line per schedule']],
   notes: [
     `MISSED counts the times that passed without a message, because no leader ran or the schedule was paused. SKIPPED counts
 those at which the last message was not done.`,
   ],
-  run: onCluster(async (client, line) => {
-    const found = await client.schedules.list(callOptions(line))
+  run: async ({ perform }) => {
+    const found = await perform()
     const heads = ['QUEUE', 'ID', 'WHEN', 'NEXT', 'LAST FIRING', 'MISSED', 'SKIPPED', 'VALUE']
     return listing(found, 'there are no schedules', [heads, ...found.map((each) => [...rowOf(each), show(each.value)])])
-  }),
-}
+  },
+})
 
 const set = commandOf(SET_SCHEDULE, ON_CLUSTER, {
   name: 'schedule set',

@@ -8,10 +8,17 @@ import { OMITTED } from '../../../../contract/convention/retention.ts'
 import { matchesPattern, recordsBehind } from '../../../../contract/convention/topic.ts'
 import { offsetOf, topicNamed } from '../../../operation/dataset.ts'
 import { parseDuration, readTime } from '../../../operation/time-field.ts'
-import { DELETE_GROUP, DELETE_TOPIC, PUBLISH_RECORD, RESET_GROUP } from '../../../operation/topics.ts'
-import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
+import {
+  DELETE_GROUP,
+  DELETE_TOPIC,
+  LIST_GROUPS,
+  LIST_TOPICS,
+  PUBLISH_RECORD,
+  RESET_GROUP,
+} from '../../../operation/topics.ts'
+import { callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { knownTopic } from '../../client/dataset.ts'
-import { CONFIRMED, commandOf, onSubject, type Target } from '../../client/operation-command.ts'
+import { CONFIRMED, commandOf, ON_CLUSTER, onSubject, type Target } from '../../client/operation-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
@@ -32,18 +39,16 @@ const ON_ANY_TOPIC = onSubject<Pick<TroupeTopic<unknown>, 'publish'>>((client, l
     client.topic(await topicNamed(client, line.parameter(0), callOptions(line))).publish(value, options),
 }))
 
-const list: Command = {
+const list = commandOf(LIST_TOPICS, ON_CLUSTER, {
   name: 'topics',
-  summary: 'list the topics and their retention',
   parameters: [],
-  flags: CLIENT_FLAGS,
-  examples: [['troupe topics', 'one line per topic']],
+  examples: [['troupe topics', 'one line per topic, with its retention']],
   notes: ['A topic exists after the first record was published to it, or a subscriber has read it.'],
-  run: onCluster(async (client, line) => {
-    const found = await client.cluster.topics(callOptions(line))
+  run: async ({ perform }) => {
+    const found = await perform()
     return listing(found, 'there are no topics', [['TOPIC', 'PARTITIONS', 'KEEPS'], ...found.map(topicRow)])
-  }),
-}
+  },
+})
 
 const publish = commandOf(PUBLISH_RECORD, ON_ANY_TOPIC, {
   name: 'topic publish',
@@ -91,22 +96,20 @@ const tail: Command = {
   run: onCluster(tailTopics),
 }
 
-const groups: Command = {
+const groups = commandOf(LIST_GROUPS, ON_TOPIC, {
   name: 'topic groups',
-  summary: 'list consumer groups and their offsets',
   parameters: ['TOPIC'],
-  flags: CLIENT_FLAGS,
   examples: [['troupe topic groups orders', 'one line per group and partition']],
   notes: [
     `LAG is the number of offsets between the committed one and the end. A partition without an OWNER has no reader
 now.`,
   ],
-  run: ON_TOPIC.open(async (topic, line) => {
-    const found = (await topic.groups(callOptions(line))).filter(({ group }) => isNamed(group))
+  run: async ({ perform, subject: topic }) => {
+    const found = (await perform()).filter(({ group }) => isNamed(group))
     const heads = ['GROUP', 'PARTITION', 'COMMITTED', 'END', 'LAG', 'BEHIND', 'OWNER']
     return listing(found, `no group reads ${topic.name}`, [heads, ...found.flatMap(groupRows)])
-  }),
-}
+  },
+})
 
 const reset = commandOf(RESET_GROUP, ON_TOPIC, {
   name: 'topic reset',

@@ -1,9 +1,8 @@
 /** `troupe trace` and `traces`: show the steps of a request in all programs and nodes. */
 
-import { TroupeError } from '../../../../base/error.ts'
-import { LIST_TRACES } from '../../../operation/cluster.ts'
+import { LIST_TRACES, SHOW_TRACE, unknownTrace } from '../../../operation/cluster.ts'
 import type { TraceReader } from '../../../telemetry/trace-reader.ts'
-import { addressesOf, CLIENT_FLAGS, callOptions, clientOptions } from '../../client/client-command.ts'
+import { addressesOf, callOptions, clientOptions } from '../../client/client-command.ts'
 import { commandOf, type Target } from '../../client/operation-command.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
@@ -21,22 +20,19 @@ const ON_TRACES: Target<TraceReader> = {
   },
 }
 
-const trace: Command = {
+const trace = commandOf(SHOW_TRACE, ON_TRACES, {
   name: 'trace',
-  summary: 'show the steps of a trace, and how long each took',
   parameters: ['ID'],
-  flags: CLIENT_FLAGS,
   examples: [
     ['troupe trace 4bf92f3577b34da6a3ce929d0e0e4736', 'by its id, or by the beginning of it'],
     ['troupe trace 4bf92f --json | jq .spans', 'with all attributes'],
   ],
   notes: [`Each line is a span, below the one that caused it. ${KEEPS}`],
-  run: ON_TRACES.open(async (traces, line, terminal) => {
-    const found = await traces.find(await wholeId(traces, line), callOptions(line))
-    if (found.spans.length === 0) throw unknownTrace(line.parameter(0))
+  run: async ({ perform, subject: reader, line, terminal }) => {
+    const found = await perform({ id: await wholeId(reader, line) })
     return { json: found, text: async () => waterfall(found, await loadLayout(terminal.width)).map(visible) }
-  }),
-}
+  },
+})
 
 const traces = commandOf(LIST_TRACES, ON_TRACES, {
   name: 'traces',
@@ -76,11 +72,4 @@ async function wholeId(reader: TraceReader, line: CommandLine): Promise<string> 
   const [found] = matching
   if (found === undefined) throw unknownTrace(id)
   return found.traceId
-}
-
-function unknownTrace(id: string): TroupeError {
-  return new TroupeError(
-    'NOT_FOUND',
-    `no node has the trace ${id}: it is too old, was not sampled, or no node has the option \`http\`. Set \`http\`, and run the work again inside \`troupe.trace\``,
-  )
 }

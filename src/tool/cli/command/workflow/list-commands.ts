@@ -3,8 +3,15 @@
 import type { RunRetryOptions, RunSummary } from '../../../../api/workflow/definition/handle.ts'
 import { RUN_STATES } from '../../../../api/workflow/history/head.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
-import { type ChangedRuns, LIST_RUNS, RETRY_RUNS, type RunsOrder, WATCH_RUNS } from '../../../operation/workflows.ts'
-import { CLIENT_FLAGS, callOptions, clientOptions, onCluster } from '../../client/client-command.ts'
+import {
+  type ChangedRuns,
+  LIST_RUNS,
+  LIST_WORKFLOWS,
+  RETRY_RUNS,
+  type RunsOrder,
+  WATCH_RUNS,
+} from '../../../operation/workflows.ts'
+import { callOptions, clientOptions } from '../../client/client-command.ts'
 import { nameHint } from '../../client/dataset.ts'
 import { type CONFIRMED, commandOf, ON_CLUSTER } from '../../client/operation-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
@@ -19,11 +26,11 @@ const MOST_COUNTED = 10_000
 const SHOWN_RUNS = 100
 const REPORT_MS = 1000
 
-const workflows: Command = {
+const workflows = commandOf(LIST_WORKFLOWS, ON_CLUSTER, {
   name: 'workflows',
-  summary: 'list the workflows, and count their runs by state',
   parameters: [],
-  flags: { limit: { value: 'N', help: `stop each count at N; default ${MOST_COUNTED}` }, ...CLIENT_FLAGS },
+  flags: { limit: { value: 'N', help: `stop each count at N; default ${MOST_COUNTED}` } },
+  check: checkOneNamespace,
   examples: [['troupe workflows', `one line per workflow that has runs; 'troupe workflow runs' lists these`]],
   notes: [
     `PROGRAMS counts the running programs that execute the workflow. Without any, its runs wait. A count with + has reached
@@ -31,20 +38,18 @@ the limit.`,
     `A queued run has not begun. A waiting one waits for a time, a signal or a child. The code of a paused run does not fit
 its history. A stuck run needs a person, for example because an undo step has failed for good.`,
   ],
-  run: onCluster(async (client, line, terminal) => {
-    checkOneNamespace(line, terminal)
+  run: async ({ perform, line }) => {
     const limit = line.count('limit', 1) ?? MOST_COUNTED
-    const found = await client.workflows.summary({ ...callOptions(line), limit })
+    const found = await perform({ countLimit: limit })
     const rows = found.map(({ workflow, programs, runs }) => [
       workflow,
       programs === 0 ? 'none' : String(programs),
       ...RUN_STATES.map((state) => `${runs[state]}${runs[state] === limit ? '+' : ''}`),
     ])
     const heads = ['WORKFLOW', 'PROGRAMS', ...RUN_STATES.map((state) => state.toUpperCase())]
-    const items = found.map((each) => ({ ...each, countLimit: limit }))
-    return listing(items, 'no workflow has runs', [heads, ...rows])
-  }),
-}
+    return listing(found, 'no workflow has runs', [heads, ...rows])
+  },
+})
 
 const runs = commandOf(LIST_RUNS, ON_CLUSTER, {
   name: 'workflow runs',
@@ -137,7 +142,7 @@ export function orByLabel(one: Command, operation: RunsOrder, done: string, conf
     if (hasId && filter !== undefined) throw line.wrong(`--${filter} needs --label instead of ID`)
     return (hasId ? one : many).run(line, terminal)
   }
-  return { ...many, summary: one.summary, run }
+  return { ...many, summary: one.summary, operations: [...(one.operations ?? []), operation], run }
 }
 
 async function changedResult(json: ChangedRuns, done: string, client: Client, line: CommandLine): Promise<Result> {

@@ -15,6 +15,7 @@ import {
   QUERY_RUN,
   RESUME_RUN,
   RESUME_RUNS,
+  SHOW_RUN,
   SIGNAL_RUN,
   START_RUN,
   STREAM_RUN,
@@ -52,17 +53,16 @@ const ON_RUN = onSubject((client, line): Named => {
   return { workflow, run: client.workflow(workflow).run(line.parameter(1)), client, line }
 })
 
-const showRun: Command = {
+const showRun = commandOf(SHOW_RUN, ON_RUN, {
   name: 'workflow show',
-  summary: 'show the state and the timeline of a run',
   parameters: RUN,
   flags: {
     limit: { value: 'N', help: `only the latest N events; default ${SHOWN_EVENTS}, with --json all` },
     full: { help: 'do not cut long values, and show the stack of the error' },
-    ...CLIENT_FLAGS,
   },
+  leastLimit: 0,
   examples: [
-    ['troupe workflow show order order-7', 'the input, each attempt, each signal, and the end'],
+    ['troupe workflow show order order-7', 'its timeline: the input, each attempt, each signal, and the end'],
     ['troupe workflow show order order-7 --json | jq .state', 'for programs'],
   ],
   notes: [
@@ -70,10 +70,10 @@ const showRun: Command = {
 over. #2 marks the second step with the same name. An attempt appears when it has ended. The event 'answer' ends an
 update, and 'fork' follows the events that a fork has copied. 'race' names a winner, and 'cancelled' ends a stopped call.`,
   ],
-  run: ON_RUN.open(async (named) => {
+  run: async ({ perform, subject: named }) => {
     const { run, line } = named
     const limit = line.count('limit') ?? (line.has('json') ? Number.POSITIVE_INFINITY : SHOWN_EVENTS)
-    const status = await statusOf(named)
+    const status = await perform()
     const all = await run.history(callOptions(line))
     const events = all.slice(Math.max(0, all.length - limit))
     const gap = events.length < all.length ? [`the latest ${events.length} of ${all.length} events:`] : []
@@ -83,8 +83,8 @@ update, and 'fork' follows the events that a fork has copied. 'race' names a win
       text: async () => [await statusText(status, isFull), '', ...gap, await timelineText(events, isFull)],
       note: UNFINISHED.includes(status.state) ? await programNote(named) : undefined,
     }
-  }),
-}
+  },
+})
 
 const start = commandOf(START_RUN, ON_WORKFLOW, {
   name: 'workflow start',
