@@ -17,7 +17,20 @@ export function required<Value>(value: Value | undefined, what: string): Value {
   return value === undefined ? missing(what) : value
 }
 
-// The errors are built apart, so that the two checks stay short enough for V8 to inline them everywhere.
+/** The states of something, each with those that may follow it. */
+export type Transitions<State extends string> = Readonly<Record<State, readonly State[]>>
+
+/** Returns `to`, or throws {@link AssertionError} if the table lacks the step to it. `what` has these states. */
+export function transition<State extends string>(
+  table: Transitions<State>,
+  from: State,
+  to: State,
+  what: string,
+): State {
+  return table[from].includes(to) ? to : fail(`${what} that is ${from} may become ${to}`)
+}
+
+// The errors are built apart, so that the checks stay short enough for V8 to inline them everywhere.
 function missing(what: string): never {
   return fail(`${what} is missing`)
 }

@@ -4,7 +4,7 @@
  */
 
 import { invalidArgument } from '../../../base/argument.ts'
-import { assert, required } from '../../../base/assert.ts'
+import { assert, required, transition } from '../../../base/assert.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
@@ -457,8 +457,7 @@ export class Replay implements Calls {
   }
 
   #enter(state: State): void {
-    const allowed: readonly string[] = NEXT[this.#state.name]
-    assert(allowed.includes(state.name), `code that is ${this.#state.name} may become ${state.name}`)
+    transition(NEXT, this.#state.name, state.name, 'code')
     this.#state = state
   }
 

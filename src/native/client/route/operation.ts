@@ -1,5 +1,6 @@
 /** An operation: one call of the driver, with its request, its present place, and the promise that it settles. */
 
+import { type Transitions, transition } from '../../../base/assert.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { SessionId } from '../../../base/identity.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
@@ -168,7 +169,7 @@ export const NO_RECEIPT: Receipt = { guarantee: 'linearizable', shard: NO_SHARD,
 const NOTHING = new Uint8Array(0)
 
 /**
- * The life cycle of an operation. Each waiting state is entered from `ready`, and leads back to it or to `ended`.
+ * The life cycle of an operation.
  *
  * - `new`: not admitted. The operation is being made, was refused, or is a part of a bundle.
  * - `ready`: the `SendQueue` is deciding on the next state. No operation stays ready until the next event.
@@ -180,6 +181,19 @@ const NOTHING = new Uint8Array(0)
  * - `ended`: has its answer or its error. This state is final.
  */
 type OperationState = 'new' | 'ready' | 'behind' | 'parked' | 'sent' | 'paused' | 'late' | 'ended'
+
+/** The way to the end leads through `ready`. An operation can be `behind` in several lanes. */
+const NEXT: Transitions<OperationState> = {
+  // The end of a session is sent without admission, because nobody waits for its answer.
+  new: ['ready', 'sent'],
+  ready: ['sent', 'ended', 'ready', 'behind', 'parked', 'paused', 'late'],
+  behind: ['ready', 'behind', 'parked'],
+  parked: ['ready'],
+  sent: ['ready'],
+  paused: ['ready'],
+  late: ['ready'],
+  ended: [],
+}
 
 /** An operation as its transitions see it. Other files can only read the fields that are `readonly`. */
 type Changing = { -readonly [Field in keyof Operation<unknown>]: Operation<unknown>[Field] }
@@ -288,7 +302,6 @@ export class Operation<Answer> implements Expiring {
     return this.callers === undefined ? 1 : this.callers.length
   }
 
-  /** From `new` to `ready`. */
   admit(this: Changing, number: number, timeout: Millis, now: Millis): void {
     enter(this, 'ready')
     this.number = number
@@ -296,30 +309,25 @@ export class Operation<Answer> implements Expiring {
     if (timeout === Number.POSITIVE_INFINITY) this.endlessSince = now
   }
 
-  /** From `ready` to `behind`. */
   hold(this: Changing): void {
     enter(this, 'behind')
   }
 
-  /** From `ready` or `behind` to `parked`. */
   park(this: Changing, queue: Set<Operation<unknown>>): void {
     enter(this, 'parked')
     this.parked = queue.add(this)
   }
 
-  /** From `ready` to `paused`. */
   sleep(this: Changing, pause: Timer): void {
     enter(this, 'paused')
     this.pause = pause
     this.pauses++
   }
 
-  /** From `ready` to `late`. */
   giveUp(this: Changing): void {
     enter(this, 'late')
   }
 
-  /** From `ready` to `sent`. */
   send(this: Changing, link: Carrier, requestId: number): void {
     enter(this, 'sent')
     this.link = link
@@ -340,7 +348,6 @@ export class Operation<Answer> implements Expiring {
     this.isExposed ||= isExposed
   }
 
-  /** From any state but `new` to `ended`. */
   end(this: Changing): void {
     this.recall()
     enter(this, 'ended')
@@ -409,7 +416,7 @@ const OPERATION_BYTES = 256
 
 /** The callback of one operation may end another one that the `SendQueue` is about to move. That one stays ended. */
 function enter(operation: Changing, state: OperationState): void {
-  if (operation.state !== 'ended') operation.state = state
+  if (operation.state !== 'ended') operation.state = transition(NEXT, operation.state, state, 'an operation')
 }
 
 function ignore(): void {}

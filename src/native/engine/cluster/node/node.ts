@@ -117,7 +117,7 @@ export class ClusterNode {
 
   /** Whether this node has left the only copy of data behind without a last backup. */
   get isUnsaved(): boolean {
-    return this.#parts.stop.isUnsaved
+    return this.#parts.stop.state === 'unsaved'
   }
 
   /**

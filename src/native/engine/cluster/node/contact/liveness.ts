@@ -54,10 +54,8 @@ interface Peer {
   hasSpoken: boolean
   /** When the peer last said that it does not hear this node. */
   unheardAt: Millis
-  /** Whether `contactLost` was called for the present silence. */
-  isLost: boolean
-  /** Whether the peer has been heard at each tick since it was connected, or since its last silence. */
-  isSteady: boolean
+  /** The state at the last tick. A peer is `unsteady` while it is silent or jammed, and `lost` after a long silence. */
+  contact: 'steady' | 'unsteady' | 'lost'
 }
 
 /** The connections to the peers. */
@@ -129,8 +127,7 @@ export class NodeLiveness implements Liveness {
       calm: new CalmTime(),
       hasSpoken: false,
       unheardAt: -Infinity,
-      isLost: false,
-      isSteady: true,
+      contact: 'steady',
     })
     if (this.#timer === undefined) this.#tick()
   }
@@ -161,7 +158,7 @@ export class NodeLiveness implements Liveness {
   }
 
   isSteady(node: NodeId): boolean {
-    return this.#peers.get(node)?.isSteady === true
+    return this.#peers.get(node)?.contact === 'steady'
   }
 
   /** This node's time, for a peer that asks. */
@@ -286,11 +283,11 @@ export class NodeLiveness implements Liveness {
     if (this.#peers.size > 1 && now - heardAt > SILENCE_MS) this.outages.note(heardAt, now)
   }
 
-  #reviewJam(node: NodeId, peer: Peer): void {
+  #reviewJam(node: NodeId, peer: Peer, isLost: boolean): void {
     const now = this.#clock.now()
     const isOverdue = this.overdue.includes(node)
     const isLate = (isOverdue || !this.#isInTime(peer, now)) && this.#reachesMost(now)
-    const begins = isLate && (isOverdue || !(peer.isLost || this.#isDeaf(peer)))
+    const begins = isLate && (isOverdue || !(isLost || this.#isDeaf(peer)))
     peer.lateSince = begins ? Math.min(peer.lateSince, now) : Infinity
     if (isLate) peer.lateAt = now
     if (now - peer.lateAt > JAM_MS) peer.jammedSince = Infinity
@@ -301,14 +298,14 @@ export class NodeLiveness implements Liveness {
   }
 
   #review(node: NodeId, peer: Peer, silentMs: Millis): void {
-    const { isLost, isSteady, hasSpoken } = peer
+    const { contact: before, hasSpoken } = peer
     peer.hasSpoken = false
-    peer.isLost = silentMs > PEER_TIMEOUT_MS
-    this.#reviewJam(node, peer)
-    peer.isSteady = silentMs <= SILENCE_MS && peer.jammedSince === Infinity
-    if (peer.isLost) this.#contacts.complain(node)
+    const isLost = silentMs > PEER_TIMEOUT_MS
+    this.#reviewJam(node, peer, isLost)
+    peer.contact = isLost ? 'lost' : silentMs <= SILENCE_MS && peer.jammedSince === Infinity ? 'steady' : 'unsteady'
+    if (isLost) this.#contacts.complain(node)
     else if (!hasSpoken) this.#contacts.beat(node)
-    if (isSteady && !peer.isSteady) for (const part of this.#parts) part.silent?.(node)
-    if (peer.isLost && !isLost) for (const part of this.#parts) part.contactLost?.(node)
+    if (before === 'steady' && peer.contact !== 'steady') for (const part of this.#parts) part.silent?.(node)
+    if (isLost && before !== 'lost') for (const part of this.#parts) part.contactLost?.(node)
   }
 }

@@ -192,31 +192,19 @@ export class Readiness implements NodePart {
   }
 
   /** Sends a report to all peers, even if it is unchanged, because a peer ignores it until it trusts this node. */
-  report({
-    isReady,
-    isCurrent,
-    hasCopy = false,
-    hasAllShards = false,
-    choosesRoles = false,
-    keepsData = false,
-    isDiskFull = false,
-    isMemoryFull = false,
-    isBehind = false,
-    meta,
-    shardMap,
-  }: Report): void {
+  report(facts: Report): void {
     this.#report &= ALL_STEPS | CAUGHT_UP
-    if (isReady && !this.has('announced')) this.#report |= READY
-    if (isCurrent) this.#report |= CAUGHT_UP
-    if (hasCopy) this.#report |= HAS_COPY
-    if (hasAllShards) this.#report |= HAS_ALL_SHARDS
-    if (choosesRoles) this.#report |= CHOOSES_ROLES
-    if (isDiskFull) this.#report |= DISK_FULL
-    if (isMemoryFull) this.#report |= MEMORY_FULL
-    if (isBehind) this.#report |= BEHIND
-    if (keepsData) this.#report |= KEEPS_DATA
-    if (meta?.isLeader === true) this.#report |= LEADS_META
-    if (shardMap?.ranges !== undefined) this.#report |= HAS_RANGES
+    if (facts.isReady && !this.has('announced')) this.#report |= READY
+    if (facts.isCurrent) this.#report |= CAUGHT_UP
+    if (facts.hasCopy === true) this.#report |= HAS_COPY
+    if (facts.hasAllShards === true) this.#report |= HAS_ALL_SHARDS
+    if (facts.choosesRoles === true) this.#report |= CHOOSES_ROLES
+    if (facts.isDiskFull === true) this.#report |= DISK_FULL
+    if (facts.isMemoryFull === true) this.#report |= MEMORY_FULL
+    if (facts.isBehind === true) this.#report |= BEHIND
+    if (facts.keepsData === true) this.#report |= KEEPS_DATA
+    if (facts.meta?.isLeader === true) this.#report |= LEADS_META
+    if (facts.shardMap?.ranges !== undefined) this.#report |= HAS_RANGES
     for (const peer of this.#peers.keys()) this.#tell(peer)
   }
 

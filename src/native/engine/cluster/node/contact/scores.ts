@@ -3,6 +3,7 @@
  * than that of a voter is *slow*. Each node judges only itself and tells the others, so all agree (decision 120).
  */
 
+import { type Transitions, transition } from '../../../../../base/assert.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { LEVEL_0_5 } from '../../../../format/command/level.ts'
@@ -21,6 +22,16 @@ const LASTING_MS: Millis = WINDOW_MS + 1000
 /** The shortest time between two judgements, and the most that one of them counts. */
 const [SHORTEST_STEP_MS, LONGEST_STEP_MS] = [450, 1500]
 
+/** Three unknown times are infinite, also on the wire: of a disk without work, a broken link, and a node that cannot lead. */
+const [IDLE_DISK, NO_LINK, UNSCORED] = [Infinity, Infinity, Infinity]
+
+/** The health of this node, which peers read as its standing. A node that `wasSlow` gets no leadership back for a calm time. */
+type Health = 'good' | 'slow' | 'wasSlow'
+const NEXT: Transitions<Health> = { good: ['slow'], slow: ['wasSlow'], wasSlow: ['good', 'slow'] }
+
+/** How the time since the last judgement counts. A node is `blind` if its bad link hides all rivals: it keeps its evidence. */
+const EVIDENCE = { worse: 1, blind: 0, fine: -1 } as const
+
 interface ScoreParts {
   readonly liveness: NodeLiveness
   readonly readiness: Readiness
@@ -38,15 +49,14 @@ export class Scores implements NodePart {
   #judgedAt: Millis
   /** How much longer the score has been clearly worse than not, up to `LASTING_MS`. */
   #pressureMs: Millis = 0
-  #isSlow = false
-  /** The time after this node was slow, in which it gets no leadership back. */
+  #health: Health = 'good'
   readonly #calm = new CalmTime()
 
   constructor(context: NodeContext, parts: ScoreParts) {
     this.#context = context
     this.#parts = parts
     this.#judgedAt = context.ports.clock.now()
-    parts.liveness.score = { ...NO_SCORE, standing: this.#standingAt(this.#judgedAt) }
+    parts.liveness.score = { ...NO_SCORE, standing: this.#standing }
   }
 
   /** Returns the score of this node, or the one that a connected peer has told. */
@@ -77,11 +87,11 @@ export class Scores implements NodePart {
     const peers = groups.members.flatMap((node): Peer[] => {
       const told = liveness.scoreOf(node)
       // A starved node finds its own links fast, because it measures only while it runs.
-      const linkMs = Math.max(told?.linkMs ?? Infinity, liveness.roundTrip(node))
-      return told === undefined || linkMs === Infinity ? [] : [{ ...told, node, linkMs }]
+      const linkMs = Math.max(told?.linkMs ?? NO_LINK, liveness.roundTrip(node))
+      return told === undefined || linkMs === NO_LINK ? [] : [{ ...told, node, linkMs }]
     })
     const rivals = peers.filter(({ node }) => voters.includes(node))
-    const syncMs = this.#syncs.typical(now) ?? Infinity
+    const syncMs = this.#syncs.typical(now) ?? IDLE_DISK
     // A link that flaps is often too broken to be measured. Its node compares itself with the last scores that it has heard.
     const outageMs = liveness.outages.flappingMs(now)
     const score =
@@ -89,17 +99,17 @@ export class Scores implements NodePart {
         ? this.#measure(peers, rivals, syncMs)
         : { syncMs, commitMs: outageMs, ms: outageMs, farPeer: undefined }
     const others = outageMs === undefined ? rivals : voters.flatMap((node) => liveness.scoreOf(node) ?? [])
-    const bestMs = Math.min(...others.map(({ ms }) => ms))
-    const isWorse = Number.isFinite(score.ms) && isClearlyWorse(score.ms, bestMs)
-    // A node whose bad link hides all rivals keeps its evidence. One that hears nobody may have a single outage.
+    const bestMs = Math.min(UNSCORED, ...others.map(({ ms }) => ms))
+    const isWorse = score.ms !== UNSCORED && isClearlyWorse(score.ms, bestMs)
+    // A node that hears nobody may have a single outage.
     const hasBadLink = outageMs !== undefined || (!this.#isSlow && voters.some((node) => liveness.hasAnswered(node)))
-    const stepMs = hasBadLink && bestMs === Infinity ? 0 : Math.min(elapsedMs, LONGEST_STEP_MS)
-    this.#judge(isWorse ? stepMs : -stepMs, now, { scoreMs: score.ms, bestMs })
+    const verdict = isWorse ? 'worse' : hasBadLink && bestMs === UNSCORED ? 'blind' : 'fine'
+    this.#judge(EVIDENCE[verdict] * Math.min(elapsedMs, LONGEST_STEP_MS), now, { scoreMs: score.ms, bestMs })
     // A node that is slow keeps the last score that says why.
     const shown = this.#isSlow && !isWorse ? liveness.score : score
     const isNamed = this.#isSlow || peers.some((peer) => peer.node === shown.farPeer && this.#isLate(peer))
     const farPeer = isNamed ? shown.farPeer : undefined
-    liveness.score = { ...shown, farPeer, syncMs: score.syncMs, standing: this.#standingAt(now) }
+    liveness.score = { ...shown, farPeer, syncMs: score.syncMs, standing: this.#standing }
     groups.ranking.slow = peers.filter(isSlowItself).map(({ node }) => node)
     ports.meters?.scored(score.ms, this.#isSlow)
     return false
@@ -110,9 +120,9 @@ export class Scores implements NodePart {
     const needed = Math.max(1, Math.floor(groups.voters.length / 2))
     // An idle disk counts like the fastest one that works. Otherwise all nodes with work would seem slow.
     const fastestMs = Math.min(syncMs, ...rivals.map((peer) => peer.syncMs))
-    const assumed = (ms: Millis): Millis => [ms, fastestMs].find(Number.isFinite) ?? 0
+    const assumed = (ms: Millis): Millis => [ms, fastestMs].find((known) => known !== IDLE_DISK) ?? 0
     const answers = rivals.map((peer) => peer.linkMs + assumed(peer.syncMs)).sort((one, other) => one - other)
-    const storedMs = readiness.isReady() ? Math.max(assumed(syncMs), answers[needed - 1] ?? Infinity) : Infinity
+    const storedMs = readiness.isReady() ? Math.max(assumed(syncMs), answers[needed - 1] ?? UNSCORED) : UNSCORED
     const commitMs = liveness.starvation.waitMs(this.#judgedAt) + storedMs
     const soonestMs = Math.min(commitMs, ...rivals.map((peer) => peer.commitMs))
     const healthy = peers
@@ -132,21 +142,28 @@ export class Scores implements NodePart {
     const { observe } = this.#context.ports
     this.#pressureMs = Math.max(0, Math.min(LASTING_MS, this.#pressureMs + stepMs))
     if (!this.#isSlow && this.#pressureMs === LASTING_MS) {
-      this.#isSlow = true
+      this.#enter('slow')
       this.#calm.begin(now)
       observe({ type: 'slow', ...figures })
     } else if (this.#isSlow && this.#pressureMs === 0) {
-      this.#isSlow = false
+      this.#enter('wasSlow')
       observe({ type: 'fast-again' })
     }
     if (this.#isSlow) this.#calm.extend(now)
+    else if (this.#health === 'wasSlow' && !this.#calm.lasts(now)) this.#enter('good')
   }
 
-  #standingAt(now: Millis): number {
+  #enter(health: Health): void {
+    this.#health = transition(NEXT, this.#health, health, 'a node')
+  }
+
+  get #isSlow(): boolean {
+    return this.#health === 'slow'
+  }
+
+  get #standing(): number {
     const { zone, leaderZone = zone } = this.#context.settings
-    if (this.#isSlow) return STANDING.slow
-    if (this.#calm.lasts(now)) return STANDING.wasSlow
-    return zone === leaderZone ? STANDING.good : STANDING.outsideZone
+    return STANDING[this.#health === 'good' && zone !== leaderZone ? 'outsideZone' : this.#health]
   }
 }
 

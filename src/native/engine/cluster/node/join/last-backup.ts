@@ -3,6 +3,7 @@
  * So one node seals the cluster, all nodes hold their clients back, and none stops before the backup is stored.
  */
 
+import { type Transitions, transition } from '../../../../../base/assert.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import { LEVEL_0_5 } from '../../../../format/command/level.ts'
 import type { Groups } from '../../group/groups.ts'
@@ -21,6 +22,19 @@ export type Urgency = 'none' | 'soon' | 'late'
 
 export type Outcome = 'waiting' | 'saved' | { readonly failure: string }
 
+/**
+ * The part of this node in the backup. `early`: it or a peer has begun an early backup. `sealing` waits until all peers hold
+ * their clients back. A node that leaves the last backup to a peer stays `idle` or `early`.
+ */
+type BackupState = 'idle' | 'early' | 'sealing' | 'saving' | 'done'
+const NEXT: Transitions<BackupState> = {
+  idle: ['early', 'sealing'],
+  early: ['sealing'],
+  sealing: ['saving'],
+  saving: ['done'],
+  done: [],
+}
+
 const NO_TARGET = 'It has no `backup`: set that option, with `restore=automatic`'
 const NO_MAJORITY = 'It reaches no majority, which a backup needs'
 const LATE = 'The backup did not end in time: check its target, and give `handleSignals` or `drain` a longer `timeout`'
@@ -28,9 +42,8 @@ const LATE = 'The backup did not end in time: check its target, and give `handle
 export class LastBackup {
   readonly #context: NodeContext
   readonly #parts: LastBackupParts
-  /** Undefined until this node begins the backup. */
-  #own: Outcome | undefined
-  #hasSavedEarly = false
+  #state: BackupState = 'idle'
+  #outcome: Outcome = 'waiting'
 
   constructor(context: NodeContext, parts: LastBackupParts) {
     this.#context = context
@@ -53,10 +66,10 @@ export class LastBackup {
     const { readiness } = this.#parts
     const { backups, self } = this.#context.ports
     const isFirst = readiness.peersThat('announced').every((peer) => peer > self || !readiness.hasCopy(peer))
-    if (this.#hasSavedEarly || backups === undefined || readiness.has('holds')) return
-    this.#hasSavedEarly = readiness.peersThat('savesEarly').length > 0
-    if (this.#hasSavedEarly || !isFirst) return
-    this.#hasSavedEarly = true
+    if (this.#state !== 'idle' || backups === undefined || readiness.has('holds')) return
+    const hasPeerBegun = readiness.peersThat('savesEarly').length > 0
+    if (hasPeerBegun || isFirst) this.#enter('early')
+    if (hasPeerBegun || !isFirst) return
     readiness.take('savesEarly')
     backups.makeEarly(() => readiness.take('savesEarly', false))
   }
@@ -67,26 +80,32 @@ export class LastBackup {
     const { backups } = this.#context.ports
     if (readiness.has('saved')) return 'saved'
     if (backups === undefined) return { failure: NO_TARGET }
-    if (typeof this.#own === 'object') return this.#own
+    if (this.#state === 'done') return this.#outcome
     if (urgency === 'late') return { failure: LATE }
-    if (this.#own !== undefined) return this.#own
+    if (this.#state === 'saving') return 'waiting'
     if (!hasMajority) return { failure: NO_MAJORITY }
     if (!this.#seal(urgency) || !this.#isSealed) return 'waiting'
-    this.#own = 'waiting'
+    this.#enter('saving')
     backups.makeLast((failure) => {
-      this.#own = failure === undefined ? 'saved' : { failure: `The backup has failed: ${failure.message}` }
+      this.#enter('done')
+      this.#outcome = failure === undefined ? 'saved' : { failure: `The backup has failed: ${failure.message}` }
       if (failure === undefined) readiness.take('saved')
     })
     return 'waiting'
   }
 
+  #enter(state: BackupState): void {
+    this.#state = transition(NEXT, this.#state, state, 'a last backup')
+  }
+
   /** Seals the cluster when the programs of all stopping nodes have ended, unless a peer has. Returns whether this node has. */
   #seal(urgency: Urgency): boolean {
     const { readiness } = this.#parts
-    if (readiness.has('seals')) return true
+    if (this.#state === 'sealing') return true
     const isSaving = readiness.has('savesEarly') || readiness.peersThat('savesEarly').length > 0
     const isBusy = isSaving || readiness.peersThat('announced').some((peer) => !readiness.has('drained', peer))
     if (readiness.peersThat('seals').length > 0 || (isBusy && urgency === 'none')) return false
+    this.#enter('sealing')
     readiness.take('seals')
     readiness.take('holds')
     return true

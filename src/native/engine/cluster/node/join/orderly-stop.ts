@@ -3,6 +3,7 @@
  * two nodes that stop at once never count on each other.
  */
 
+import { type Transitions, transition } from '../../../../../base/assert.ts'
 import { META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { lastBackupMs } from '../../../../../contract/model/backup.ts'
@@ -47,6 +48,19 @@ const VOTES_MS: Millis = 2000
 /** How long the node still answers the writes that a peer with a full disk has passed on to it. */
 const DETOUR_MS: Millis = 500
 
+/**
+ * The states of a stop. `announced` hands its duties over, and still serves its program. `drained` has no program, and waits
+ * until it may end. `unsaved` is like `released`, but has left the only copy of data behind, on a disk that may vanish.
+ */
+type StopState = 'serving' | 'announced' | 'drained' | 'released' | 'unsaved'
+const NEXT: Transitions<StopState> = {
+  serving: ['announced'],
+  announced: ['drained'],
+  drained: ['released', 'unsaved'],
+  released: [],
+  unsaved: [],
+}
+
 /** The times of a stop whose program has ended. */
 interface Release {
   /** Eventually consistent maps are handed over with all writes up to this time. */
@@ -56,16 +70,14 @@ interface Release {
 }
 
 export class OrderlyStop {
-  /** Whether this node has left the only copy of data behind, on a disk that may vanish. */
-  isUnsaved = false
+  state: StopState = 'serving'
   readonly #context: NodeContext
   readonly #parts: StopParts
   readonly #lastBackup: LastBackup
   /** From when on the node asks the others to take over each of its duties. */
-  #asksFrom: Record<StopNeed, Millis> | undefined
+  readonly #asksFrom: Record<StopNeed, Millis> = { copies: Infinity, votes: Infinity }
   #announcedAt: Millis = Infinity
   #reported: StopNeed | undefined
-  #isReleased = false
 
   constructor(context: NodeContext, parts: StopParts) {
     this.#context = context
@@ -76,13 +88,10 @@ export class OrderlyStop {
   /** Tells the cluster that this node stops within `timeoutMs`, and hands over its duties. The node goes on serving. */
   announce(timeoutMs: Millis): void {
     const now = this.#context.ports.clock.now()
-    const before = this.#asksFrom
-    this.#asksFrom = {
-      copies: before?.copies ?? now + Math.min(GRACE_MS, timeoutMs / 10),
-      votes: Math.min(before?.votes ?? Infinity, now + Math.min(VOTES_MS, timeoutMs / 3)),
-    }
-    this.#parts.readiness.take('announced')
-    if (before !== undefined) return
+    this.#asksFrom.votes = Math.min(this.#asksFrom.votes, now + Math.min(VOTES_MS, timeoutMs / 3))
+    if (this.state !== 'serving') return
+    this.#enter('announced')
+    this.#asksFrom.copies = now + Math.min(GRACE_MS, timeoutMs / 10)
     this.#announcedAt = now
     this.#context.ports.guard(() => this.#ask())
   }
@@ -101,39 +110,47 @@ export class OrderlyStop {
     const since = Math.min(now + timeoutMs / 2, Math.max(heardAt, now + (hasDetours ? DETOUR_MS : 0)))
     const release = { since, backupAt: now + timeoutMs - reserveMs, deadline: now + timeoutMs }
     const look = (): void => {
-      this.#isReleased ||= clock.now() >= since && this.#mayEnd(release)
+      if (this.state === 'drained' && clock.now() >= since) this.#tryToEnd(release)
       if (this.#isReleased) done()
       else scheduler.at(clock.now() + LOOK_MS, look)
     }
-    readiness.take('drained')
+    if (this.state === 'announced') this.#enter('drained')
     backups?.halt()
     look()
   }
 
-  #mayEnd({ since, backupAt, deadline }: Release): boolean {
+  #enter(state: StopState): void {
+    this.state = transition(NEXT, this.state, state, 'a node')
+    if (state === 'announced' || state === 'drained') this.#parts.readiness.take(state)
+  }
+
+  get #isReleased(): boolean {
+    return this.state === 'released' || this.state === 'unsaved'
+  }
+
+  #tryToEnd({ since, backupAt, deadline }: Release): void {
     const { ports, isStopped } = this.#context
     const now = ports.clock.now()
     const isAwaited = this.#hasSuccessors && !this.#isDispensable(since)
-    if ((isAwaited || this.#movesVotes) && now < backupAt) return false
+    if ((isAwaited || this.#movesVotes) && now < backupAt) return
     if (!isStopped && this.#lastBackup.isWanted && (this.#hasOnlyCopy || this.#isNeededBy(this.#successors))) {
       const urgency = now >= deadline ? 'late' : now >= backupAt ? 'soon' : 'none'
       const outcome = this.#lastBackup.step(urgency, this.#working.flatMap(votersOf).every(this.#isServing))
-      if (outcome === 'waiting') return false
-      this.isUnsaved = outcome !== 'saved'
+      if (outcome === 'waiting') return
+      this.#enter(outcome === 'saved' ? 'released' : 'unsaved')
       ports.observe({ type: 'last-backup', failure: outcome === 'saved' ? undefined : outcome.failure })
-      return true
+    } else if (!isAwaited || now >= deadline) {
+      this.#enter('released')
+      if (isAwaited && this.#isNeededBy(this.#successors))
+        ports.observe({ type: 'stop', step: 'late', missing: this.#missing })
     }
-    if (isAwaited && now < deadline) return false
-    if (isAwaited && this.#isNeededBy(this.#successors))
-      ports.observe({ type: 'stop', step: 'late', missing: this.#missing })
-    return true
   }
 
   /** Whether a node with a copy is about to take a vote of this one. The group then survives a crash right after the stop. */
   get #movesVotes(): boolean {
     const { readiness } = this.#parts
     const { self, clock } = this.#context.ports
-    if (clock.now() >= (this.#asksFrom?.votes ?? 0) || !this.#isSteered) return false
+    if (clock.now() >= this.#asksFrom.votes || !this.#isSteered) return false
     const ready = this.#successors.filter((node) => readiness.hasCopy(node))
     const isMovable = (voters: readonly NodeId[]): boolean =>
       voters.length > 2 && voters.includes(self) && ready.some((node) => !voters.includes(node))
@@ -170,7 +187,7 @@ export class OrderlyStop {
 
   get #need(): StopNeed | undefined {
     const now = this.#context.ports.clock.now()
-    const { copies = Infinity, votes = Infinity } = this.#asksFrom ?? {}
+    const { copies, votes } = this.#asksFrom
     if (now < copies || !this.#hasSuccessors || !this.#isNeededBy(this.#successors)) return undefined
     return now >= votes || !this.#areSuccessorsMany ? 'votes' : 'copies'
   }
