@@ -75,7 +75,7 @@ async function runOnVirtualTime(options, output) {
  */
 async function run(words, output = 'inherit') {
   const report = join(mkdtempSync(join(scratch, 'run-')), 'count.json')
-  const reporters = ['--reporter=default', '--hideSkippedTests', '--reporter=./scripts/test/reporter.mjs']
+  const reporters = ['--hideSkippedTests', '--reporter=./scripts/test/reporter.mjs']
   const filter = process.env.CAMPAIGN === undefined ? ['--tagsFilter', '!campaign'] : []
   if (process.platform === 'linux') filter.push('--tagsFilter', '!other-system')
   const vitest = spawn(

@@ -1,10 +1,11 @@
 /**
- * A reporter for vitest, which writes a `Count` to the file that `TEST_COUNT` names. vitest's own reports leave out
- * errors outside all tests, and call a test skipped if the command did not select it.
+ * vitest's default reporter, which also writes a `Count` to the file that `TEST_COUNT` names. vitest's own files leave out
+ * errors outside all tests. Its summary would call a test skipped if the command did not select it.
  */
 
 import { writeFileSync } from 'node:fs'
 import { relative } from 'node:path'
+import { DefaultReporter } from 'vitest/node'
 
 const STACK_LINES = 6
 const REASON_LINES = 24
@@ -16,26 +17,35 @@ const REASON_LINES = 24
  * @property {string[]} skipped names of selected tests that did not run
  */
 
-export default class TestReporter {
-  /** @type {import('vitest/node').ResolvedConfig | undefined} */
-  #config
-
-  /** @param {import('vitest/node').Vitest} vitest */
-  onInit(vitest) {
-    this.#config = vitest.config
+export default class TestReporter extends DefaultReporter {
+  /**
+   * @override
+   * @type {DefaultReporter['reportTestSummary']}
+   */
+  reportTestSummary(files, ...others) {
+    const selected = files.flatMap((file) => {
+      const module = /** @type {import('vitest/node').TestModule} */ (this.ctx.state.getReportedEntity(file))
+      const tests = [...module.children.allTests()].filter((test) => this.#isSelected(test))
+      const tasks = tests.flatMap(({ id }) => this.ctx.state.idMap.get(id) ?? [])
+      return tasks.length === 0 && module.state() === 'skipped' ? [] : [{ ...file, tasks }]
+    })
+    super.reportTestSummary(selected, ...others)
   }
 
   /**
-   * @param {readonly import('vitest/node').TestModule[]} files
-   * @param {readonly { message: string, stack?: string, VITEST_TEST_PATH?: string }[]} errors
+   * @override
+   * @type {DefaultReporter['onTestRunEnd']}
    */
-  onTestRunEnd(files, errors) {
+  onTestRunEnd(files, errors, reason) {
+    super.onTestRunEnd(files, errors, reason)
     /** @type {Count} */
     const count = { passed: 0, failed: [], skipped: [] }
     for (const file of files) this.#add(file, count)
     for (const { message, stack, VITEST_TEST_PATH: path } of errors) {
       const text = (stack || message).split('\n').slice(0, STACK_LINES).join('\n')
-      count.failed.push(`${path === undefined ? '' : `${relative('.', path)}: `}an error outside all tests: ${text}`)
+      count.failed.push(
+        `${path === undefined ? '' : `${relative('.', String(path))}: `}an error outside all tests: ${text}`,
+      )
     }
     if (process.env.TEST_COUNT !== undefined) writeFileSync(process.env.TEST_COUNT, JSON.stringify(count))
   }
@@ -62,7 +72,7 @@ export default class TestReporter {
 
   /** @param {import('vitest/node').TestCase} test */
   #isSelected(test) {
-    const { tagsFilter = [], testNamePattern } = this.#config ?? {}
+    const { tagsFilter = [], testNamePattern } = this.ctx.config
     // scripts/test.mjs gives each filter as `tag` or `!tag`.
     const hasTags = tagsFilter.every((filter) => test.tags.includes(filter.replace('!', '')) !== filter.startsWith('!'))
     return hasTags && (testNamePattern?.test(nameOf(test)) ?? true)
