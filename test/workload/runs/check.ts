@@ -205,7 +205,7 @@ function isSameAttempt(one: Attempt, other: Attempt): boolean {
 function awaitsTurn(run: Case, time: WallMillis): boolean {
   const hasTurn = ([id, other]: readonly [string, StoredRun]): boolean =>
     id !== run.status.id &&
-    (isSuspect(other, time) || isForgotten(other, time)) &&
+    (isSuspect(other, time) || isForgottenSuspect(run.ledger, other, time)) &&
     run.ledger.of(id).attempts.some(({ began, ended = Infinity }) => began <= time && time < ended)
   return isSuspect(run, time) && [...run.runs].some(hasTurn)
 }
@@ -217,8 +217,17 @@ function isSuspect({ events }: StoredRun, time: WallMillis): boolean {
   return since.filter(({ type }) => type === 'recovered').length >= SUSPECT_LOSSES
 }
 
-/** Whether the run has continued as new after this time, and so has lost the events that tell of a suspicion. */
-function isForgotten({ events, status }: StoredRun, time: WallMillis): boolean {
+/**
+ * Like `isSuspect`, for a run that has continued as new after this time, and so has lost its events. The ledger still
+ * shows how often the programs have changed since its last finished step.
+ */
+function isForgottenSuspect(ledger: Ledger, { events, status }: StoredRun, time: WallMillis): boolean {
   const began = events[0]?.at ?? 0
-  return began > time && began > status.startedAt
+  if (began <= time || began <= status.startedAt) return false
+  const { attempts, outcomes } = ledger.of(status.id)
+  const finished = [...outcomes].flatMap(([part, outcome]) =>
+    outcome === 'done' ? (attempts.findLast((attempt) => attempt.part === part)?.ended ?? []) : [],
+  )
+  const since = Math.max(status.startedAt, ...finished.filter((ended) => ended <= time))
+  return ledger.changes.filter(({ at }) => at >= since && at <= time).length >= SUSPECT_LOSSES
 }
