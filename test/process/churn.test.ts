@@ -7,6 +7,18 @@ import { endAll, OsProcess, root } from './os-process.ts'
 
 const CYCLES = sizeOf('churn', 300_000)
 
+/**
+ * Two tables of decision 115 still fill after the first third. One cycle in eight deletes a queue, whose removals take 250
+ * bytes, and one takes a lock, whose token takes 160. V8 lets its heap grow to four times these bytes.
+ */
+const TABLE_BYTES = 4 * (250 * filling(4096) + 160 * filling(65_536))
+
+/** How many names a table takes in the last two thirds of the cycles, if each of 16 shards keeps at most `limit`. */
+function filling(limit: number): number {
+  const namesAfter = (cycles: number): number => Math.min(cycles / 8, 16 * limit)
+  return namesAfter(CYCLES) - namesAfter(CYCLES / 3)
+}
+
 type Sizes = Readonly<Record<'cycles' | 'resident' | 'live' | 'disk', number>>
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-churn-'))
@@ -16,7 +28,7 @@ afterAll(async () => {
 })
 
 test(
-  `after ${CYCLES} cycles with new names, memory and disk are within 10 % of their level after a third of them`,
+  `after ${CYCLES} cycles with new names, memory and disk have grown by at most 10 % since the first third, apart from tables with a limit`,
   async () => {
     const words = ['--expose-gc', join(root, 'test/process/churn-node.mjs'), directory, `${CYCLES}`]
     const { code, stdout, stderr } = await new OsProcess(process.execPath, words).ended
@@ -27,7 +39,7 @@ test(
     // The log grows and shrinks, so a level is the highest of ten samples.
     const level = (size: keyof Sizes, from: number): number =>
       Math.max(...samples.slice(from, from + 10).map((sample) => sample[size]))
-    expect(level('resident', 20)).toBeLessThan(1.1 * level('resident', 0))
+    expect(level('resident', 20)).toBeLessThan(1.1 * level('resident', 0) + TABLE_BYTES)
     expect(level('disk', 20)).toBeLessThan(1.1 * level('disk', 0))
   },
   50 * CYCLES,
