@@ -70,8 +70,14 @@ export default {
     forbid(
       'node-modules-only-in-platform',
       'Only platform/, adapters, integrations, entry/testing/ and the processes of tool/ may import Node modules, so that the rest runs in the simulation.',
-      { path: '^src/', pathNot: WITH_NODE },
+      { path: '^src/', pathNot: `${WITH_NODE}|^src/base/` },
       { dependencyTypes: ['core'] },
+    ),
+    forbid(
+      'base-takes-pure-modules-only',
+      'From Node, base/ may import only the pure functions of buffer and zlib, which need no clock, disk or network.',
+      { path: '^src/base/' },
+      { dependencyTypes: ['core'], pathNot: '^(node:)?(buffer|zlib)$' },
     ),
     forbid(
       'console-knows-the-api-only',

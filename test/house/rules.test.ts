@@ -100,6 +100,7 @@ const layers: readonly Violation[] = [
     content: "import { readFileSync } from 'node:fs'",
     rule: 'node-modules-only-in-platform',
   },
+  { file: 'src/base/file.ts', content: "import { readFileSync } from 'node:fs'", rule: 'base-takes-pure-modules-only' },
   { file: 'src/testing/bare.ts', content: "import type { Stats } from 'fs'", rule: 'node-modules-only-in-platform' },
   { file: 'src/base/egg.ts', content: "import type { Hen } from './hen.ts'\nexport type Egg = Hen", rule: 'no-cycles' },
   { file: 'src/base/hen.ts', content: "import type { Egg } from './egg.ts'\nexport type Hen = Egg", rule: 'no-cycles' },

@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import { required } from '../../src/base/assert.ts'
+import { crc32 } from '../../src/base/binary/crc.ts'
 import { isTroupeError } from '../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../src/base/identity.ts'
 import { lostValue } from '../../src/base/value/lost-value.ts'
@@ -97,8 +98,7 @@ async function repair(damage: (disk: VirtualDisk) => void = () => {}): Promise<r
   const listed: string[] = []
   await whileStopped(async (disk) => {
     damage(disk)
-    const content = () =>
-      disk.list().map((name) => [name, disk.crc32(disk.open(name).read(0, Number.POSITIVE_INFINITY))])
+    const content = () => disk.list().map((name) => [name, crc32(disk.open(name).read(0, Number.POSITIVE_INFINITY))])
     const before = content()
     const { lost } = await examineDirectory({ disk, salt: 1 })
     expect(lost).not.toEqual([])

@@ -1,15 +1,17 @@
+import { crc32 as zlibCrc32 } from 'node:zlib'
+
 const POLYNOMIAL = 0xedb88320
-/** Four tables of 256 entries one after another: entry n of table k is the CRC of byte n followed by k zero bytes. */
-const TABLES: Uint32Array = makeTables(POLYNOMIAL)
-const CASTAGNOLI_TABLES: Uint32Array = makeTables(0x82f63b78)
+/** Four tables of 256 entries one after another: entry n of table k is the CRC-32C of byte n followed by k zero bytes. */
+const TABLES: Uint32Array = makeTables(0x82f63b78)
 
 /**
- * CRC-32 as in IEEE 802.3, zlib and PNG, four bytes at a time (slicing-by-4; Kounavis and Berry 2005).
+ * CRC-32 as in IEEE 802.3, zlib and PNG.
  *
  * @param seed the CRC of the preceding bytes, to check a long message in parts
  */
 export function crc32(bytes: Uint8Array, seed = 0): number {
-  return checksum(TABLES, bytes, seed)
+  // zlib forgets the seed for some empty arrays, and returns 0.
+  return bytes.length === 0 ? seed >>> 0 : zlibCrc32(bytes, seed >>> 0)
 }
 
 /**
@@ -24,24 +26,20 @@ export function flippedBit(difference: number, length: number): number | undefin
   return undefined
 }
 
-/** CRC-32C (Castagnoli), as in iSCSI and in Kafka's record batches. */
+/** CRC-32C (Castagnoli), as in Kafka's record batches, four bytes at a time (slicing-by-4; Kounavis and Berry 2005). */
 export function crc32c(bytes: Uint8Array): number {
-  return checksum(CASTAGNOLI_TABLES, bytes, 0)
-}
-
-function checksum(tables: Uint32Array, bytes: Uint8Array, seed: number): number {
-  let crc = ~seed
+  let crc = ~0
   const words = bytes.length & ~3
   let at = 0
   for (; at < words; at += 4) {
     crc ^= byte(bytes, at) | (byte(bytes, at + 1) << 8) | (byte(bytes, at + 2) << 16) | (byte(bytes, at + 3) << 24)
     crc =
-      entry(tables, 768 + (crc & 255)) ^
-      entry(tables, 512 + ((crc >>> 8) & 255)) ^
-      entry(tables, 256 + ((crc >>> 16) & 255)) ^
-      entry(tables, crc >>> 24)
+      entry(TABLES, 768 + (crc & 255)) ^
+      entry(TABLES, 512 + ((crc >>> 8) & 255)) ^
+      entry(TABLES, 256 + ((crc >>> 16) & 255)) ^
+      entry(TABLES, crc >>> 24)
   }
-  for (; at < bytes.length; at++) crc = entry(tables, (crc ^ byte(bytes, at)) & 255) ^ (crc >>> 8)
+  for (; at < bytes.length; at++) crc = entry(TABLES, (crc ^ byte(bytes, at)) & 255) ^ (crc >>> 8)
   return ~crc >>> 0
 }
 

@@ -10,6 +10,7 @@ import {
   parseHeaders,
   withoutOrigin,
 } from '../../base/binary/headers.ts'
+import { fromHex, toHex } from '../../base/binary/hex.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { DeathReason } from '../contract.ts'
 import { messageId } from './message.ts'
@@ -59,8 +60,7 @@ export function isHiddenQueue(queue: string): boolean {
 
 /** The headers of the dead letter are nested, so that none of them acts on the notice. */
 export function noticeHeaders({ error = new Uint8Array(0), headers, ...facts }: Death): Headers {
-  const hex = Array.from(error, (byte) => byte.toString(16).padStart(2, '0')).join('')
-  const least = { facts: JSON.stringify(facts), error: hex }
+  const least = { facts: JSON.stringify(facts), error: toHex(error) }
   const whole = { ...least, headers: JSON.stringify(headers) }
   return encodeHeaders(whole).length <= HEADERS_LIMIT_BYTES ? whole : least
 }
@@ -71,7 +71,7 @@ export function deathOf(notice: { readonly id: string; readonly headers: Headers
   return {
     ...known,
     id: messageId(Number.parseInt(notice.id, 10), known.number),
-    error: Uint8Array.from(error.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)),
+    error: fromHex(error),
     headers: withoutOrigin(parseHeaders(headers)),
   }
 }

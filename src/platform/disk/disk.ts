@@ -22,7 +22,6 @@ import type { TroupeError } from '../../base/error.ts'
 import { isDiskFull } from '../../native/engine/host/disk-error.ts'
 import type { Disk, DiskFile, Done } from '../../native/engine/host/port.ts'
 import { RESERVE_NAME } from '../../native/engine/host/reserve.ts'
-import { checksumOf } from '../system/checksum.ts'
 import { allocate } from './allocation.ts'
 import { AppendedFile } from './appended-file.ts'
 import { whenFreeSync } from './busy-file.ts'
@@ -208,10 +207,6 @@ export class DirectoryDisk implements Disk {
 
   get syncs(): Syncs {
     return this.#syncs
-  }
-
-  crc32(bytes: Uint8Array, seed?: number): number {
-    return checksumOf(bytes, seed)
   }
 
   /**

@@ -3,7 +3,6 @@
 import { randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { crc32 } from 'node:zlib'
 import type { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { acceptLoss, replaceDamagedManifest } from '../../native/engine/cluster/node/join/manifest.ts'
@@ -118,7 +117,7 @@ export async function openStorage(settings: StorageSettings): Promise<Storage> {
 
 function memoryStorage({ cluster, node }: StorageSettings): Storage {
   const snapshots = new MemorySnapshots()
-  const log = new MemoryLog({ checksum: crc32 })
+  const log = new MemoryLog()
   return {
     identity: {
       node: node ?? randomNodeName(),

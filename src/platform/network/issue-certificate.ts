@@ -95,7 +95,8 @@ function issued(contents: Contents, own: KeyObject, signer: KeyObject): Issued {
     der(0xa3, sequence(...extensions)),
   )
   const certificate = sequence(unsigned, ECDSA_WITH_SHA256, bits(sign('sha256', unsigned, signer)))
-  return { certificate: pem(certificate), key: own.export({ type: 'pkcs8', format: 'pem' }).toString() }
+  const key = own.export({ type: 'pkcs8', format: 'pem' }).toString()
+  return { certificate: new X509Certificate(certificate).toString(), key }
 }
 
 function commonName(name: string): Der {
@@ -126,12 +127,4 @@ function idOf(key: KeyObject): Uint8Array {
     .update(key.export({ type: 'spki', format: 'der' }))
     .digest()
     .subarray(0, 20)
-}
-
-function pem(bytes: Uint8Array): string {
-  const lines =
-    Buffer.from(bytes)
-      .toString('base64')
-      .match(/.{1,64}/g) ?? []
-  return ['-----BEGIN CERTIFICATE-----', ...lines, '-----END CERTIFICATE-----', ''].join('\n')
 }

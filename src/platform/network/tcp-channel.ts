@@ -4,13 +4,13 @@ import type { Socket } from 'node:net'
 import { setImmediate } from 'node:timers'
 import { assert } from '../../base/assert.ts'
 import { malformed, putWord, wordAt } from '../../base/binary/bytes.ts'
+import { crc32 } from '../../base/binary/crc.ts'
 import { CHECKED_HEADER_BYTES, FRAME_HEADER_BYTES, FrameReader, writeFrameHeader } from '../../base/binary/frame.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Level } from '../../native/format/command/level.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import { FEATURE, Handshake, isPrivate, type Party } from '../../native/format/wire/handshake.ts'
-import { checksumOf } from '../system/checksum.ts'
 import type { InputObserver } from '../system/eager-scheduler.ts'
 import type { BufferReclaimer } from './buffer-reclaimer.ts'
 import type { BufferedClient, ClientBuffers } from './client-buffers.ts'
@@ -124,7 +124,7 @@ export class TcpChannel implements Channel, BufferedClient {
     const first = isWhole ? frame : frame.subarray(0, OUTGOING_BYTES - head)
     const bytes = this.#bufferFor(head + first.length)
     writeFrameHeader(bytes, this.#checksumBytes + frame.length, this.#lengthBytes)
-    if (this.#checksumBytes > 0) putWord(bytes, this.#lengthBytes, checksumOf(frame))
+    if (this.#checksumBytes > 0) putWord(bytes, this.#lengthBytes, crc32(frame))
     bytes.set(first, head)
     this.#write(bytes, head + first.length)
     if (!isWhole) this.#sendRest(frame.subarray(first.length))
@@ -234,7 +234,7 @@ export class TcpChannel implements Channel, BufferedClient {
     if (this.#closed) return
     const frame = received.subarray(this.#checksumBytes)
     if (this.#checksumBytes > 0) {
-      if (received.length < CHECKSUM_BYTES || wordAt(received, 0) >>> 0 !== checksumOf(frame))
+      if (received.length < CHECKSUM_BYTES || wordAt(received, 0) >>> 0 !== crc32(frame))
         throw malformed('the checksum of a frame does not match its content')
     }
     this.#frames++

@@ -1,5 +1,6 @@
 /** A small file that is replaced atomically and protected by a checksum. */
 
+import { crc32 } from '../../../base/binary/crc.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type Correction, correctBit, correctWord } from './correction.ts'
 import { catchDiskError, REMEDY } from './disk-error.ts'
@@ -35,7 +36,7 @@ export class AtomicFile {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     const isWhole =
       bytes.length >= HEAD && view.getUint32(0, true) === MAGIC && view.getUint32(12, true) + HEAD === bytes.length
-    if (!isWhole || view.getUint32(4, true) !== this.#disk.crc32(bytes.subarray(8))) throw damaged(this.#kind)
+    if (!isWhole || view.getUint32(4, true) !== crc32(bytes.subarray(8))) throw damaged(this.#kind)
     const found = view.getUint32(8, true)
     if (found > format) throw tooNew(name, found, format)
     if (found < oldest) throw tooOld(name, found, oldest)
@@ -71,7 +72,7 @@ export class AtomicFile {
     view.setUint32(8, this.#kind.format, true)
     view.setUint32(12, content.length, true)
     bytes.set(content, HEAD)
-    view.setUint32(4, this.#disk.crc32(bytes.subarray(8)), true)
+    view.setUint32(4, crc32(bytes.subarray(8)), true)
     return bytes
   }
 }
@@ -80,8 +81,7 @@ export class AtomicFile {
 export function fileCorrections(disk: Disk, file: string): readonly Correction[] {
   if (!disk.list().includes(file)) return []
   const bytes = readWhole(disk, file)
-  const offset =
-    correctWord(bytes, 0, MAGIC) ?? correctBit(disk, bytes, { checksumAt: 4, from: 8, until: bytes.length })
+  const offset = correctWord(bytes, 0, MAGIC) ?? correctBit(bytes, { checksumAt: 4, from: 8, until: bytes.length })
   return offset === undefined ? [] : [{ file, offset, bytes: bytes.subarray(offset, offset + 1), group: undefined }]
 }
 

@@ -1,7 +1,7 @@
 /** A correction restores bytes of a file from what the file still has: a checksum or a parity. */
 
 import { wordAt } from '../../../base/binary/bytes.ts'
-import { flippedBit } from '../../../base/binary/crc.ts'
+import { crc32, flippedBit } from '../../../base/binary/crc.ts'
 import type { GroupId } from '../../../base/identity.ts'
 import { type Disk, type DiskFile, toPromise } from './port.ts'
 
@@ -25,10 +25,10 @@ export interface CheckedPart {
 }
 
 /** Corrects one flipped bit of a part or of its checksum, in place. Returns the offset of its byte, if there is one. */
-export function correctBit(disk: Pick<Disk, 'crc32'>, bytes: Uint8Array, part: CheckedPart): number | undefined {
+export function correctBit(bytes: Uint8Array, part: CheckedPart): number | undefined {
   const { checksumAt, from, until, seed } = part
   if (until > bytes.length || until < from || until - from > LONGEST_BYTES) return undefined
-  const difference = disk.crc32(bytes.subarray(from, until), seed) ^ wordAt(bytes, checksumAt)
+  const difference = crc32(bytes.subarray(from, until), seed) ^ wordAt(bytes, checksumAt)
   const bit = difference === 0 ? undefined : flippedBit(difference, until - from)
   return bit === undefined ? flipOne(bytes, checksumAt, difference) : flipOne(bytes, from + (bit >> 3), 1 << (bit & 7))
 }
@@ -57,7 +57,6 @@ export function corrected(disk: Disk, corrections: readonly Correction[]): Disk 
     open,
     list: () => disk.list(),
     space: () => disk.space(),
-    crc32: (bytes, seed) => disk.crc32(bytes, seed),
     openAppended: (name) => disk.openAppended(name),
     rename: (from, to) => disk.rename(from, to),
     remove: (name) => disk.remove(name),

@@ -1,5 +1,6 @@
 /** Stores the pieces of large payloads on disk, one file for each payload. */
 
+import { crc32 } from '../../../base/binary/crc.ts'
 import type { GroupId } from '../../../base/identity.ts'
 import { MemoryPieces, type Piece, type PieceStore } from '../machine/table/pieces.ts'
 import { catchDiskError, catchLackOfRoom } from './disk-error.ts'
@@ -97,7 +98,7 @@ class GroupPieces implements PieceStore {
   put(upload: number, offset: number, bytes: Uint8Array): number {
     this.#used()
     this.#write(upload, offset, bytes)
-    return this.#files.disk.crc32(bytes)
+    return crc32(bytes)
   }
 
   /** Writes a piece, or keeps it in memory and returns the error if the disk lacks room. */
@@ -121,7 +122,7 @@ class GroupPieces implements PieceStore {
     catchDiskError(() => {
       bytes ??= this.#files.open(this.#name(upload), false).read(offset, length)
     })
-    return bytes?.length === length && this.#files.disk.crc32(bytes) === crc ? bytes : undefined
+    return bytes?.length === length && crc32(bytes) === crc ? bytes : undefined
   }
 
   /**

@@ -37,8 +37,6 @@ export interface Disk {
    * @param dueBytes how many bytes should be ready by now. A disk that is ahead lets other writes go first. Default: all.
    */
   prepare(name: string, bytes: number, ready: Done, dueBytes?: () => number): void
-  /** CRC-32 (IEEE 802.3), by the fastest implementation available. */
-  crc32(bytes: Uint8Array, seed?: number): number
 }
 
 export interface DiskFile {

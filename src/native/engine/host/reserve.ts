@@ -138,7 +138,6 @@ export class Reserve {
       },
       syncDirectory: () => disk.syncDirectory(),
       prepare: (name, bytes, ready, dueBytes) => disk.prepare(name, bytes, ready, dueBytes),
-      crc32: (bytes, seed) => disk.crc32(bytes, seed),
     }
   }
 

@@ -1,7 +1,6 @@
 /** Simulates a disk in memory. At a crash the disk loses what a real disk may lose, as its seed decides. */
 
 import { assert } from '../../../base/assert.ts'
-import { crc32 } from '../../../base/binary/crc.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
@@ -120,10 +119,6 @@ export class VirtualDisk implements Disk {
       }
       return () => this.#device.syncDirectory()
     })
-  }
-
-  crc32(bytes: Uint8Array, seed?: number): number {
-    return crc32(bytes, seed)
   }
 
   /**

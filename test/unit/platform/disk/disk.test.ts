@@ -17,7 +17,6 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { crc32 } from '../../../../src/base/binary/crc.ts'
 import { isTroupeError } from '../../../../src/base/error.ts'
 import type { DiskFile } from '../../../../src/native/engine/host/port.ts'
 import { type DirectoryDisk, openDirectory } from '../../../../src/platform/disk/disk.ts'
@@ -261,17 +260,6 @@ describe('a data directory', () => {
     await closed
     expect(readdirSync(directory)).toEqual([])
     opened()
-  })
-
-  test('the checksums of the real and the simulated disk are equal', () => {
-    const bytes = new TextEncoder().encode('123456789')
-    expect(opened().crc32(bytes)).toBe(0xcbf43926)
-    expect(crc32(bytes)).toBe(0xcbf43926)
-    // The real disk computes the checksums of short and of long data in different ways.
-    for (const length of [0, 96, 97, 4096]) {
-      const data = Uint8Array.from({ length }, (_, at) => 7 * at)
-      expect(disk?.crc32(data, 77)).toBe(crc32(data, 77))
-    }
   })
 
   test('closing a data directory removes its lock', () => {

@@ -4,11 +4,9 @@ import { viewOf } from '../../../../base/binary/bytes.ts'
 import {
   BATCH_HEADER,
   type BatchHeader,
-  type Checksum,
   nextDigest,
   RECORD_HEAD,
   type RecordHead,
-  type Seal,
   sealRecord,
   toSectors,
   writeBatchHeader,
@@ -57,22 +55,17 @@ export class Batch {
   /**
    * Completes the batch for its place in the log, and returns its bytes. Calls `visit` for each record with its offset.
    */
-  seal(
-    header: Omit<BatchHeader, 'length' | 'digest'>,
-    checksum: Checksum,
-    visit: (head: RecordHead, at: number) => void,
-  ): Uint8Array {
-    const seal: Seal = { segment: header.segment, checksum }
+  seal(header: Omit<BatchHeader, 'length' | 'digest'>, visit: (head: RecordHead, at: number) => void): Uint8Array {
     let digest = 0
     let at = BATCH_HEADER
     for (const head of this.#heads) {
-      sealRecord(this.#bytes, this.#view, at, seal)
+      sealRecord(this.#bytes, this.#view, at, header.segment)
       digest = nextDigest(digest, this.#view, at)
       visit(head, at)
       at += RECORD_HEAD + head.length
     }
     const buffer = { bytes: this.#bytes, view: this.#view }
-    writeBatchHeader(buffer, header, { length: this.#end - BATCH_HEADER, digest }, checksum)
+    writeBatchHeader(buffer, header, { length: this.#end - BATCH_HEADER, digest })
     const size = this.size
     this.#bytes.fill(0, this.#end, size)
     return this.#bytes.subarray(0, size)

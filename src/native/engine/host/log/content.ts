@@ -2,12 +2,13 @@
 
 import { assert, required } from '../../../../base/assert.ts'
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { crc32 } from '../../../../base/binary/crc.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
 import type { RecoveredGroup } from '../log-device.ts'
 import { Usage } from './entry-table.ts'
-import { type Checksum, encodeVote, nextChain, RECORD, type RecordHead } from './format.ts'
+import { encodeVote, nextChain, RECORD, type RecordHead } from './format.ts'
 import { GroupLog } from './group-log.ts'
 import { PayloadCache, type Payloads, WholePayloads } from './payload-cache.ts'
 
@@ -36,7 +37,6 @@ export class LogContent {
 }
 
 interface StagingPorts {
-  readonly checksum: Checksum
   readonly record: (head: RecordHead, payload: Uint8Array) => void
 }
 
@@ -84,7 +84,7 @@ export class Staging {
     let chain = group.chainAt(first.index - 1) ?? 0
     for (const { index, term, kind: name, payload } of entries) {
       const kind = name === 'command' ? RECORD.command : RECORD[name]
-      const payloadCrc = this.#ports.checksum(payload)
+      const payloadCrc = crc32(payload)
       chain = nextChain(chain, { kind, term, index, payloadCrc })
       group.table.append(term, kind, chain, payload.length)
       this.#content.cache.add(group, index, payload)
@@ -94,7 +94,7 @@ export class Staging {
 
   #record(kind: number, head: Pick<RecordHead, 'group' | 'index' | 'term' | 'chain'>, payload: Uint8Array): void {
     const { group, index, term, chain } = head
-    const payloadCrc = this.#ports.checksum(payload)
+    const payloadCrc = crc32(payload)
     this.#ports.record({ group, index, term, kind, chain, payloadCrc, length: payload.length }, payload)
   }
 }

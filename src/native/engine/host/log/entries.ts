@@ -4,7 +4,7 @@ import { TroupeError } from '../../../../base/error.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { Entry } from '../../protocol/raft/message.ts'
 import { RESTORE } from '../disk-error.ts'
-import { type Checksum, entryKind, RECORD_HEAD, readRecord } from './format.ts'
+import { entryKind, RECORD_HEAD, readRecord } from './format.ts'
 import type { GroupLog } from './group-log.ts'
 
 export interface EntryRange {
@@ -19,7 +19,6 @@ export interface StoredRecord {
   readonly name: string
   readonly offset: number
   readonly bytes: Uint8Array
-  readonly checksum: Checksum
 }
 
 type Load = (segment: number, offset: number, size: number) => StoredRecord
@@ -53,7 +52,7 @@ export function verifyEntries(group: GroupLog, from: LogIndex, bytes: number, lo
 function loadPayload(group: GroupLog, index: LogIndex, load: Load): Uint8Array {
   const { table } = group
   const stored = load(table.segment(index), table.offset(index), RECORD_HEAD + table.size(index))
-  const head = readRecord(stored.bytes, 0, stored.bytes.length, { segment: stored.number, checksum: stored.checksum })
+  const head = readRecord(stored.bytes, 0, stored.bytes.length, stored.number)
   if (head !== undefined && head.group === group.id && head.index === index && head.chain === table.chain(index)) {
     return stored.bytes.subarray(RECORD_HEAD)
   }

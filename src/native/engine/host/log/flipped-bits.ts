@@ -6,7 +6,6 @@ import { type Correction, correctBit, correctWord } from '../correction.ts'
 import type { Disk } from '../port.ts'
 import {
   BATCH_HEADER,
-  type Checksum,
   MAGIC,
   RECORD_HEAD,
   readBatchHeader,
@@ -24,7 +23,6 @@ export function logCorrections(disk: Disk): readonly Correction[] {
 function segmentCorrections(disk: Disk, segment: number): readonly Correction[] {
   const file = segmentName(segment)
   const bytes = readWhole(disk, file)
-  const checksum: Checksum = (part, seed) => disk.crc32(part, seed)
   const found: Correction[] = []
   const note = (offset: number | undefined, group?: number): void => {
     if (offset !== undefined)
@@ -33,11 +31,11 @@ function segmentCorrections(disk: Disk, segment: number): readonly Correction[] 
   const correctRecords = (from: number, end: number): void => {
     for (let at = from; at < end; ) {
       const payload = at + RECORD_HEAD
-      const flipped = correctBit(disk, bytes, { checksumAt: at, from: at + 4, until: payload, seed: segment })
-      const head = readHead(bytes, at, end, { segment, checksum })
+      const flipped = correctBit(bytes, { checksumAt: at, from: at + 4, until: payload, seed: segment })
+      const head = readHead(bytes, at, end, segment)
       if (head === undefined) return
       note(flipped, head.group)
-      const inPayload = correctBit(disk, bytes, { checksumAt: at + 4, from: payload, until: payload + head.length })
+      const inPayload = correctBit(bytes, { checksumAt: at + 4, from: payload, until: payload + head.length })
       // The head has proved the checksum of the payload.
       if (inPayload !== undefined && inPayload >= payload) note(inPayload, head.group)
       at = payload + head.length
@@ -46,8 +44,8 @@ function segmentCorrections(disk: Disk, segment: number): readonly Correction[] 
   for (let at = 0; at + BATCH_HEADER <= bytes.length; at += SECTOR) {
     const inMagic = correctWord(bytes, at, MAGIC)
     if (segmentNamedAt(bytes, at) === undefined) continue
-    const flipped = correctBit(disk, bytes, { checksumAt: at + 4, from: at + 8, until: at + BATCH_HEADER })
-    const header = readBatchHeader(bytes, at, segment, checksum)
+    const flipped = correctBit(bytes, { checksumAt: at + 4, from: at + 8, until: at + BATCH_HEADER })
+    const header = readBatchHeader(bytes, at, segment)
     if (header === undefined) continue
     note(inMagic)
     note(flipped)

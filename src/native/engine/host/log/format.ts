@@ -6,6 +6,7 @@
  */
 
 import { ByteWriter, putU53, u53At, viewOf, wordAt } from '../../../../base/binary/bytes.ts'
+import { crc32 } from '../../../../base/binary/crc.ts'
 import { hashNumber } from '../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { EntryKind } from '../../protocol/raft/message.ts'
@@ -14,9 +15,6 @@ export const FORMAT_VERSION = 1
 export const SECTOR = 512
 export const BATCH_HEADER = 64
 export const RECORD_HEAD = 40
-
-/** CRC-32, as the disk port provides it. */
-export type Checksum = (bytes: Uint8Array, seed?: number) => number
 
 export const MAGIC = 0x4c505254 // 'TRPL'
 
@@ -79,7 +77,6 @@ export function writeBatchHeader(
   { bytes, view }: { readonly bytes: Uint8Array; readonly view: DataView },
   header: Omit<BatchHeader, 'length' | 'digest'>,
   { length, digest }: Pick<BatchHeader, 'length' | 'digest'>,
-  checksum: Checksum,
 ): void {
   view.setUint32(0, MAGIC, true)
   view.setUint16(8, header.version, true)
@@ -92,20 +89,15 @@ export function writeBatchHeader(
   view.setUint32(44, digest, true)
   putU53(view, 48, header.salt)
   putU53(view, 56, header.segmentBytes)
-  view.setUint32(4, checksum(bytes.subarray(8, BATCH_HEADER)), true)
+  view.setUint32(4, crc32(bytes.subarray(8, BATCH_HEADER)), true)
 }
 
 /** Reads the header at this offset; undefined when there is none that was written for this segment. */
-export function readBatchHeader(
-  bytes: Uint8Array,
-  at: number,
-  segment: number,
-  checksum: Checksum,
-): BatchHeader | undefined {
+export function readBatchHeader(bytes: Uint8Array, at: number, segment: number): BatchHeader | undefined {
   if (at + BATCH_HEADER > bytes.length) return
   const view = viewOf(bytes)
   if (view.getUint32(at, true) !== MAGIC || view.getUint32(at + 12, true) !== segment) return
-  if (view.getUint32(at + 4, true) !== checksum(bytes.subarray(at + 8, at + BATCH_HEADER))) return
+  if (view.getUint32(at + 4, true) !== crc32(bytes.subarray(at + 8, at + BATCH_HEADER))) return
   return {
     version: view.getUint16(at + 8, true),
     segment,
@@ -144,32 +136,27 @@ export function writeRecordHead(view: DataView, at: number, head: RecordHead): v
  * Writes the checksum of a record's head. Its seed is the segment's number, so old records in recycled segments are
  * invalid.
  */
-export function sealRecord(bytes: Uint8Array, view: DataView, at: number, seal: Seal): void {
-  view.setUint32(at, seal.checksum(bytes.subarray(at + 4, at + RECORD_HEAD), seal.segment), true)
-}
-
-export interface Seal {
-  readonly segment: number
-  readonly checksum: Checksum
+export function sealRecord(bytes: Uint8Array, view: DataView, at: number, segment: number): void {
+  view.setUint32(at, crc32(bytes.subarray(at + 4, at + RECORD_HEAD), segment), true)
 }
 
 /** Reads the record at this offset; undefined when its head or payload is damaged or reaches beyond `end`. */
-export function readRecord(bytes: Uint8Array, at: number, end: number, seal: Seal): RecordHead | undefined {
-  const head = readHead(bytes, at, end, seal)
-  return head !== undefined && hasPayload(bytes, at, head, seal.checksum) ? head : undefined
+export function readRecord(bytes: Uint8Array, at: number, end: number, segment: number): RecordHead | undefined {
+  const head = readHead(bytes, at, end, segment)
+  return head !== undefined && hasPayload(bytes, at, head) ? head : undefined
 }
 
 /** Whether the payload of the record at this offset is intact. */
-export function hasPayload(bytes: Uint8Array, at: number, head: RecordHead, checksum: Checksum): boolean {
+export function hasPayload(bytes: Uint8Array, at: number, head: RecordHead): boolean {
   const payload = at + RECORD_HEAD
-  return checksum(bytes.subarray(payload, payload + head.length)) === head.payloadCrc
+  return crc32(bytes.subarray(payload, payload + head.length)) === head.payloadCrc
 }
 
 /** Reads the head of the record at this offset; undefined when it is damaged, or the record reaches beyond `end`. */
-export function readHead(bytes: Uint8Array, at: number, end: number, seal: Seal): RecordHead | undefined {
+export function readHead(bytes: Uint8Array, at: number, end: number, segment: number): RecordHead | undefined {
   if (at + RECORD_HEAD > end) return
   const view = viewOf(bytes)
-  if (view.getUint32(at, true) !== seal.checksum(bytes.subarray(at + 4, at + RECORD_HEAD), seal.segment)) return
+  if (view.getUint32(at, true) !== crc32(bytes.subarray(at + 4, at + RECORD_HEAD), segment)) return
   const head = readRecordHead(view, at)
   return at + RECORD_HEAD + head.length > end ? undefined : head
 }

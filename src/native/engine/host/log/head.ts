@@ -1,6 +1,7 @@
 /** Notes in a separate file how far the log reaches. Without this note, a log that lost its end looks complete. */
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { crc32 } from '../../../../base/binary/crc.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import { AtomicFile } from '../atomic-file.ts'
 import { catchDiskError } from '../disk-error.ts'
@@ -70,7 +71,7 @@ function readFirst(disk: Disk, isNeeded: boolean): NotedHead {
 function readSlots(disk: Disk): NotedHead[] {
   const file = disk.open(NAME)
   try {
-    return Array.from({ length: SLOTS }, (_, slot) => readSlot(disk, file.read(slot * SLOT_BYTES, 28))).filter(
+    return Array.from({ length: SLOTS }, (_, slot) => readSlot(file.read(slot * SLOT_BYTES, 28))).filter(
       (noted) => noted !== undefined,
     )
   } finally {
@@ -78,10 +79,10 @@ function readSlots(disk: Disk): NotedHead[] {
   }
 }
 
-function readSlot(disk: Disk, bytes: Uint8Array): NotedHead | undefined {
+function readSlot(bytes: Uint8Array): NotedHead | undefined {
   if (bytes.length < 28) return
   const reader = new ByteReader(bytes)
-  if (reader.u32() !== disk.crc32(bytes.subarray(4))) return
+  if (reader.u32() !== crc32(bytes.subarray(4))) return
   return { segment: reader.u53(), sequence: reader.u53(), salt: reader.u53() }
 }
 
@@ -90,7 +91,6 @@ function readSlot(disk: Disk, bytes: Uint8Array): NotedHead | undefined {
  * not a power failure; then the other place has the last synced note.
  */
 export class LogHead {
-  readonly #disk: Disk
   readonly #file: DiskFile
   readonly #salt: number
   #slot = 0
@@ -100,7 +100,6 @@ export class LogHead {
 
   /** @param isReset whether to discard the old notes */
   constructor(disk: Disk, salt: number, isReset: boolean) {
-    this.#disk = disk
     this.#salt = salt
     const isThere = disk.list().includes(NAME) && !isReset
     this.#file = isThere ? disk.open(NAME) : disk.open(NAME, SLOTS * SLOT_BYTES)
@@ -144,7 +143,7 @@ export class LogHead {
     writer.u53(sequence)
     writer.u53(this.#salt)
     const bytes = writer.take()
-    new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, this.#disk.crc32(bytes.subarray(4)), true)
+    new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, crc32(bytes.subarray(4)), true)
     this.#file.write(this.#slot * SLOT_BYTES, bytes)
   }
 }

@@ -7,10 +7,8 @@ import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
 import type { LogDevice, RecoveredGroup } from '../log-device.ts'
 import { LogContent, Staging } from './content.ts'
 import { type EntryRange, readEntries } from './entries.ts'
-import type { Checksum } from './format.ts'
 
 export interface MemoryLogOptions {
-  readonly checksum: Checksum
   /** The payload bytes above which `groupsToCompact` asks for snapshots; default 128 MiB. */
   readonly limitBytes?: number
 }
@@ -22,10 +20,9 @@ export class MemoryLog implements LogDevice {
   readonly #limitBytes: number
   #isDirty = false
 
-  constructor(options: MemoryLogOptions) {
+  constructor(options: MemoryLogOptions = {}) {
     this.#limitBytes = options.limitBytes ?? 128 * 1024 * 1024
     this.#staging = new Staging(this.#content, {
-      checksum: options.checksum,
       record: () => {
         this.#isDirty = true
       },

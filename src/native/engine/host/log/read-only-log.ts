@@ -19,7 +19,6 @@ export function readOnlyLog(disk: Disk, { recovered: { content }, lostStates }: 
         name,
         offset,
         bytes: file.read(offset, size),
-        checksum: (bytes, seed) => disk.crc32(bytes, seed),
       }
     } finally {
       file.close()

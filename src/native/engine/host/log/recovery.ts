@@ -5,7 +5,7 @@ import type { Loss } from '../log-device.ts'
 import type { Disk } from '../port.ts'
 import type { LogContent } from './content.ts'
 import { damaged, lost, missingEntries, outdated, type Place } from './damage.ts'
-import { type Checksum, SECTOR } from './format.ts'
+import { SECTOR } from './format.ts'
 import { type LogEnd, readHead } from './head.ts'
 import { Replay } from './replay.ts'
 import { salvageLog } from './salvage.ts'
@@ -125,7 +125,6 @@ function missingEnd({ segments, sequence, end }: FoundLog, noted: LogEnd): Troup
 
 class LogRecovery {
   readonly #files: SegmentFiles
-  readonly #checksum: Checksum
   readonly #cacheBytes: number
   #replay: Replay
   #segments: number[] = []
@@ -143,7 +142,6 @@ class LogRecovery {
 
   constructor(files: SegmentFiles, cacheBytes: number) {
     this.#files = files
-    this.#checksum = files.checksum
     this.#cacheBytes = cacheBytes
     this.#replay = new Replay(cacheBytes)
   }
@@ -160,7 +158,7 @@ class LogRecovery {
     const missed = this.#sequence + 1
     this.#refuseIfConfirmed(segment, offset, until)
     if (next === undefined || next.header.synced < missed) {
-      const bytes = tornBytes(segment, offset, this.#checksum)
+      const bytes = tornBytes(segment, offset)
       if (bytes > 0) this.#torn = { file: segment.name, offset, bytes }
       return false
     }
@@ -197,7 +195,7 @@ class LogRecovery {
     let at = 0
     let last: ScannedBatch | undefined
     while (this.#sequence + 1 < until) {
-      const batch = readBatch(segment, at, this.#checksum)
+      const batch = readBatch(segment, at)
       if (batch === undefined || batch.header.sequence !== this.#sequence + 1) break
       const mismatch = this.#replay.apply(segment, batch)
       if (mismatch !== undefined) throw damaged({ file: segment.name, offset: mismatch.at })
@@ -216,7 +214,6 @@ class LogRecovery {
     const witness = findHeader(
       segment,
       offset + SECTOR,
-      this.#checksum,
       (header) => header.sequence > missed && header.sequence < until && header.synced >= missed,
     )
     if (witness !== undefined) throw damaged({ file: segment.name, offset })

@@ -215,19 +215,18 @@ class Walk {
 
   /** Reads one segment. Returns false when the log ends in it. */
   #read(segment: SegmentBytes, next: BatchHeader | undefined, visitor: Visitor): boolean {
-    const { checksum } = this.#files
     const until = next?.segmentFirst ?? Number.POSITIVE_INFINITY
     for (let at = 0; this.sequence + 1 < until; ) {
       const missed = this.sequence + 1
       this.end = { file: segment.name, offset: at }
-      const whole = readBatch(segment, at, checksum)
+      const whole = readBatch(segment, at)
       const isConfirmed = whole?.header.sequence === missed || this.#isConfirmed(segment, at, next)
       if (!isConfirmed) {
-        const bytes = tornBytes(segment, at, checksum)
+        const bytes = tornBytes(segment, at)
         if (bytes > 0) this.torn = { ...this.end, bytes }
         return false
       }
-      const batch = whole ?? readBatch(segment, at, checksum, true)
+      const batch = whole ?? readBatch(segment, at, true)
       if (batch?.header.sequence === missed) {
         if (whole === undefined) this.damage ??= this.end
         this.#visit(segment, batch, visitor)
@@ -235,7 +234,7 @@ class Walk {
         continue
       }
       this.#miss(visitor, this.end)
-      const found = findHeader(segment, at + SECTOR, checksum, ({ sequence }) => sequence > missed && sequence < until)
+      const found = findHeader(segment, at + SECTOR, ({ sequence }) => sequence > missed && sequence < until)
       if (found === undefined) return true
       this.sequence = found.header.sequence - 1
       at = found.at
@@ -250,7 +249,7 @@ class Walk {
     const until = next?.segmentFirst ?? Number.POSITIVE_INFINITY
     const isWitness = ({ sequence, synced }: BatchHeader): boolean =>
       sequence > missed && sequence < until && synced >= missed
-    return findHeader(segment, at + SECTOR, this.#files.checksum, isWitness) !== undefined
+    return findHeader(segment, at + SECTOR, isWitness) !== undefined
   }
 
   #visit(segment: SegmentBytes, batch: ScannedBatch, visitor: Visitor): void {

@@ -5,7 +5,6 @@ import { TroupeError } from '../../../../base/error.ts'
 import {
   BATCH_HEADER,
   type BatchHeader,
-  type Checksum,
   FORMAT_VERSION,
   hasPayload,
   isEntry,
@@ -50,13 +49,8 @@ export interface WholeRecord {
  *
  * @param isTolerant whether payloads of entries may be damaged
  */
-export function readBatch(
-  segment: SegmentBytes,
-  at: number,
-  checksum: Checksum,
-  isTolerant = false,
-): ScannedBatch | undefined {
-  const header = headerAt(segment, at, checksum)
+export function readBatch(segment: SegmentBytes, at: number, isTolerant = false): ScannedBatch | undefined {
+  const header = headerAt(segment, at)
   if (header === undefined) return
   const end = at + BATCH_HEADER + header.length
   if (end > segment.bytes.length) return
@@ -64,9 +58,9 @@ export function readBatch(
   const view = viewOf(segment.bytes)
   let digest = 0
   for (let next = at + BATCH_HEADER; next < end; ) {
-    const head = readHead(segment.bytes, next, end, { segment: segment.number, checksum })
+    const head = readHead(segment.bytes, next, end, segment.number)
     if (head === undefined) return
-    const isDamaged = !hasPayload(segment.bytes, next, head, checksum)
+    const isDamaged = !hasPayload(segment.bytes, next, head)
     if (isDamaged && !(isTolerant && isEntry(head.kind))) return
     records.push({ head, at: next, isDamaged })
     digest = nextDigest(digest, view, next)
@@ -87,12 +81,11 @@ export function batchSize(header: BatchHeader): number {
 export function findHeader(
   segment: SegmentBytes,
   from: number,
-  checksum: Checksum,
   wanted: (header: BatchHeader) => boolean,
 ): { readonly header: BatchHeader; readonly at: number } | undefined {
   for (let at = from; at < segment.bytes.length; at += SECTOR) {
     if (segmentNamedAt(segment.bytes, at) !== segment.number) continue
-    const header = headerAt(segment, at, checksum)
+    const header = headerAt(segment, at)
     if (header !== undefined && wanted(header)) return { header, at }
   }
   return
@@ -111,13 +104,13 @@ export function wholeRecords(segment: SegmentBytes, batch: ScannedBatch | undefi
  * Returns the length of an interrupted write at the end of the log. A reused file still has batches of its former
  * number there. In such a file, only the batches of this segment count.
  */
-export function tornBytes(segment: SegmentBytes, offset: number, checksum: Checksum): number {
+export function tornBytes(segment: SegmentBytes, offset: number): number {
   const { bytes, number } = segment
   const trailing = trailingBytes(bytes, offset)
   let [own, isReused] = [0, false]
   for (let at = offset; at < offset + trailing; at += SECTOR) {
     const named = segmentNamedAt(bytes, at)
-    const header = named === undefined ? undefined : readBatchHeader(bytes, at, named, checksum)
+    const header = named === undefined ? undefined : readBatchHeader(bytes, at, named)
     if (header?.segment === number) own = at - offset + BATCH_HEADER + header.length
     else if (header !== undefined) isReused = true
   }
@@ -133,8 +126,8 @@ function trailingBytes(bytes: Uint8Array, offset: number): number {
   return end - offset
 }
 
-function headerAt(segment: SegmentBytes, at: number, checksum: Checksum): BatchHeader | undefined {
-  const header = readBatchHeader(segment.bytes, at, segment.number, checksum)
+function headerAt(segment: SegmentBytes, at: number): BatchHeader | undefined {
+  const header = readBatchHeader(segment.bytes, at, segment.number)
   if (header === undefined || !segment.salts.has(header.salt)) return
   if (header.version <= FORMAT_VERSION) return header
   throw new TroupeError(

@@ -1,7 +1,7 @@
 import type { TroupeError } from '../../../../base/error.ts'
 import type { Disk } from '../port.ts'
 import { shortened } from './damage.ts'
-import { type BatchHeader, type Checksum, readBatchHeader, SECTOR } from './format.ts'
+import { type BatchHeader, readBatchHeader, SECTOR } from './format.ts'
 import type { NotedHead } from './head.ts'
 import { batchSize, findHeader, readBatch, type SegmentBytes } from './scan.ts'
 import { segmentName } from './segments.ts'
@@ -17,7 +17,6 @@ export interface StartedSegment {
  * Reads all segments into the same buffer, one after the other: allocating memory takes longer than reading the file.
  */
 export class SegmentFiles {
-  readonly checksum: Checksum
   readonly #disk: Disk
   /** The first batch header of each segment, where it is intact. No payload is ever stored at that place. */
   readonly #firsts = new Map<number, BatchHeader>()
@@ -34,7 +33,6 @@ export class SegmentFiles {
   constructor(disk: Disk, { salt }: NotedHead, salts: readonly number[]) {
     this.#disk = disk
     this.#isNoted = salt !== 0
-    this.checksum = (bytes, seed) => disk.crc32(bytes, seed)
     this.#salts = new Set([salt, ...salts])
   }
 
@@ -44,7 +42,7 @@ export class SegmentFiles {
    */
   inspect(number: number, leastBytes: number): void {
     const { name, bytes, size } = this.read(number, SECTOR)
-    const first = readBatchHeader(bytes, 0, number, this.checksum)
+    const first = readBatchHeader(bytes, 0, number)
     if (first === undefined) return
     const expected = first.segmentBytes === 0 ? leastBytes : first.segmentBytes
     if (size < expected) {
@@ -86,10 +84,10 @@ export class SegmentFiles {
 
   #started(number: number): StartedSegment | undefined {
     const first = this.#firsts.get(number)
-    const batch = first === undefined ? undefined : readBatch(this.read(number, batchSize(first)), 0, this.checksum)
+    const batch = first === undefined ? undefined : readBatch(this.read(number, batchSize(first)), 0)
     // A torn first batch does not count: it must not supersede the batches that it was to replace. A later batch proves
     // that the first one was complete.
-    const header = batch?.header ?? findHeader(this.read(number), SECTOR, this.checksum, () => true)?.header
+    const header = batch?.header ?? findHeader(this.read(number), SECTOR, () => true)?.header
     return header === undefined ? undefined : { number, header }
   }
 }

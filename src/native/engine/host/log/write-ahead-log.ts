@@ -1,6 +1,7 @@
 /** The write-ahead log: the log device on a disk. It appends batches of records to segments. */
 
 import { assert } from '../../../../base/assert.ts'
+import { crc32 } from '../../../../base/binary/crc.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../../protocol/core.ts'
@@ -12,7 +13,7 @@ import { Batch } from './batch.ts'
 import { type LogContent, Staging } from './content.ts'
 import type { Place } from './damage.ts'
 import { type EntryRange, readEntries, type StoredRecord, verifyEntries } from './entries.ts'
-import { type Checksum, FORMAT_VERSION, isEntry, RECORD, type RecordHead } from './format.ts'
+import { FORMAT_VERSION, isEntry, RECORD, type RecordHead } from './format.ts'
 import { beginHead, type LogEnd, LogHead, NO_NOTE } from './head.ts'
 import { type RecoveredLog, recoverLog, type TornTail } from './recovery.ts'
 import { encodeCheckpoint } from './replay.ts'
@@ -136,7 +137,6 @@ class WriteAheadLog implements LogDevice, LogRoom {
   readonly #limitBytes: number
   readonly #content: LogContent
   readonly #staging: Staging
-  readonly #checksum: Checksum
   readonly #segments: Segments
   readonly #head: LogHead
   readonly #salt: number
@@ -170,7 +170,6 @@ class WriteAheadLog implements LogDevice, LogRoom {
   constructor(options: LogOptions, recovered: RecoveredLog, lostStates: readonly LostState[]) {
     this.#durability = options.durability
     this.#limitBytes = options.limitBytes ?? 256 * MEBIBYTE
-    this.#checksum = (bytes, seed) => options.disk.crc32(bytes, seed)
     this.#content = recovered.content
     this.#sequence = recovered.sequence
     this.#synced = recovered.synced
@@ -181,7 +180,6 @@ class WriteAheadLog implements LogDevice, LogRoom {
     this.#salt = options.salt
     this.#head = new LogHead(options.disk, options.salt, lacksEnd(recovered))
     this.#staging = new Staging(this.#content, {
-      checksum: this.#checksum,
       record: (head, payload) => this.#staged.record(head, payload),
     })
     this.#lostStates = lostStates.map(({ id }) => id)
@@ -322,7 +320,7 @@ class WriteAheadLog implements LogDevice, LogRoom {
 
   readonly #load = (number: number, offset: number, size: number): StoredRecord => {
     const { name, file } = this.#segments.get(number)
-    return { number, name, offset, bytes: file.read(offset, size), checksum: this.#checksum }
+    return { number, name, offset, bytes: file.read(offset, size) }
   }
 
   stored(group: GroupId): RecoveredGroup {
@@ -435,7 +433,7 @@ class WriteAheadLog implements LogDevice, LogRoom {
       salt: this.#salt,
       segmentBytes: segment.file.size,
     }
-    const bytes = batch.seal(header, this.#checksum, (head, offset) => this.#place(head, segment.number, at + offset))
+    const bytes = batch.seal(header, (head, offset) => this.#place(head, segment.number, at + offset))
     segment.file.write(at, bytes)
     this.#end = at + bytes.length
     this.loggedBytes += bytes.length
@@ -456,7 +454,7 @@ class WriteAheadLog implements LogDevice, LogRoom {
     const whole = new Batch()
     for (const { id, term, vote, start, startChain, last } of this.#content.groups.values()) {
       const payload = encodeCheckpoint({ term, vote, last, lastChain: this.chainAt(id, last.index) })
-      const payloadCrc = this.#checksum(payload)
+      const payloadCrc = crc32(payload)
       const head = {
         group: id,
         index: start.index,

@@ -2,6 +2,7 @@
 
 import { assert, required } from '../../../../base/assert.ts'
 import { NO_BYTES, wordAt } from '../../../../base/binary/bytes.ts'
+import { crc32 } from '../../../../base/binary/crc.ts'
 import { hashNumber } from '../../../../base/binary/hash.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
@@ -50,17 +51,17 @@ export interface RepairOptions {
 export function openSnapshot(disk: Disk, named: Named, repair?: RepairOptions): SnapshotFile {
   const file = disk.open(named.name)
   try {
-    return readSnapshot(disk, named, file, repair)
+    return readSnapshot(named, file, repair)
   } catch (error) {
     file.close()
     throw error
   }
 }
 
-function readSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile, repair?: RepairOptions): SnapshotFile {
+function readSnapshot({ group, index, name }: Named, file: DiskFile, repair?: RepairOptions): SnapshotFile {
   const restored: Restored = (offset, bytes) => repair?.restored({ file: name, offset, bytes, group }, file)
   const decode = (part: Uint8Array): FileHeader | undefined =>
-    headerBytes(part) === part.length ? decodeHeader(name, part, (checked) => disk.crc32(checked)) : undefined
+    headerBytes(part) === part.length ? decodeHeader(name, part) : undefined
   const isHeader = (part: Uint8Array): boolean => decode(part) !== undefined
   const size = headerBytes(file.read(0, PREFIX_BYTES)) ?? 0
   const stored = size > file.size ? NO_BYTES : file.read(0, size)
@@ -74,7 +75,7 @@ function readSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile,
   if (file.size < end || file.size > (found.hasParity === true ? withParity(end) : end))
     throw damagedSnapshot(name, Math.min(file.size, bytes.length))
   const correctsBits = repair?.correctsBits === true
-  const body = new SnapshotBody(disk, { name, file, headerBytes: bytes.length, end, restored, correctsBits })
+  const body = new SnapshotBody({ name, file, headerBytes: bytes.length, end, restored, correctsBits })
   const { header, digest, listBytes, blockBytes } = found
   const frameBytes = found.bodyBytes - listBytes
   return {
@@ -187,7 +188,7 @@ export class FileWriter {
 
   #header(sizes: BlockSizes): Uint8Array {
     const fields = { ...this.#draft, ...sizes, bodyBytes: this.#bodyBytes, digest: this.#digest >>> 0 }
-    return encodeHeader(fields, (part) => this.#disk.crc32(part))
+    return encodeHeader(fields)
   }
 
   #put(position: number, bytes: Uint8Array): void {
@@ -197,7 +198,7 @@ export class FileWriter {
 
   #flush(): void {
     const block = this.#block.subarray(0, 4 + this.#filled)
-    const checksum = this.#disk.crc32(block.subarray(4), this.#blocks)
+    const checksum = crc32(block.subarray(4), this.#blocks)
     new DataView(block.buffer).setUint32(0, checksum, true)
     this.#put(this.#headerBytes + this.#blocks * BLOCK_STRIDE, block)
     this.#digest = hashNumber(checksum, this.#digest)
@@ -218,7 +219,6 @@ interface BodyFile {
 
 /** Reads the body of a snapshot file, and checks each of its blocks. */
 class SnapshotBody {
-  readonly #disk: Disk
   readonly #body: BodyFile
   /** The last block stays in memory, because callers read parts that are smaller than a block or span two. */
   #checked: { readonly number: number; readonly bytes: Uint8Array } | undefined
@@ -227,8 +227,7 @@ class SnapshotBody {
   #fetched = { first: 0, bytes: NO_BYTES }
   #fetchBuffer = NO_BYTES
 
-  constructor(disk: Disk, body: BodyFile) {
-    this.#disk = disk
+  constructor(body: BodyFile) {
     this.#body = body
   }
 
@@ -267,7 +266,7 @@ class SnapshotBody {
     const { name, file, end, restored } = this.#body
     const part = { from: this.#positionOf(number), until: Math.min(end, this.#positionOf(number + 1)) }
     const isIntact = (block: Uint8Array): boolean =>
-      block.length >= 4 && wordAt(block, 0) >>> 0 === this.#disk.crc32(block.subarray(4), number)
+      block.length >= 4 && wordAt(block, 0) >>> 0 === crc32(block.subarray(4), number)
     let stored = NO_BYTES
     const error = catchDiskError(() => {
       stored = this.#stored(number).subarray(0, part.until - part.from)
@@ -282,7 +281,7 @@ class SnapshotBody {
 
   #corrected(number: number, block: Uint8Array): Uint8Array | undefined {
     const part = { checksumAt: 0, from: 4, until: block.length, seed: number }
-    const at = this.#body.correctsBits ? correctBit(this.#disk, block, part) : undefined
+    const at = this.#body.correctsBits ? correctBit(block, part) : undefined
     if (at === undefined) return undefined
     this.#body.restored(this.#positionOf(number) + at, Uint8Array.of(block[at] ?? 0))
     return block

@@ -1,6 +1,7 @@
 /** The format of snapshot files: a header, padded to whole sectors, then the body in blocks, each with its checksum. */
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { crc32 } from '../../../../base/binary/crc.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
@@ -19,8 +20,6 @@ export const PREFIX_BYTES = 16
 export const BLOCK_BYTES: number = 64 * 1024
 /** The distance between two blocks of a snapshot: each begins with its checksum. */
 export const BLOCK_STRIDE: number = BLOCK_BYTES + 4
-
-type Checksum = (bytes: Uint8Array, seed?: number) => number
 
 const NAME = /^snapshot-(\d+)-(\d+)$/
 export const PARTIAL: string = '.partial'
@@ -60,7 +59,7 @@ export interface FileHeader extends BlockSizes {
 }
 
 /** Encodes the header with its padding. Its size depends only on the configuration. */
-export function encodeHeader(fields: FileHeader, checksum: Checksum): Uint8Array {
+export function encodeHeader(fields: FileHeader): Uint8Array {
   const { group, header, bodyBytes, digest, listBytes, blockBytes } = fields
   const writer = new ByteWriter(SECTOR)
   writer.u32(MAGIC)
@@ -79,7 +78,7 @@ export function encodeHeader(fields: FileHeader, checksum: Checksum): Uint8Array
   const padded = new Uint8Array(Math.ceil(writer.length / SECTOR) * SECTOR)
   writer.patchU32(12, padded.length)
   padded.set(writer.take())
-  new DataView(padded.buffer).setUint32(4, checksum(padded.subarray(8)), true)
+  new DataView(padded.buffer).setUint32(4, crc32(padded.subarray(8)), true)
   return padded
 }
 
@@ -97,10 +96,10 @@ export function headerBytes(prefix: Uint8Array): number | undefined {
 }
 
 /** Decodes the header of a snapshot. Undefined when the checksum does not match. Throws `VERSION_SKEW`. */
-export function decodeHeader(name: string, bytes: Uint8Array, checksum: Checksum): FileHeader | undefined {
+export function decodeHeader(name: string, bytes: Uint8Array): FileHeader | undefined {
   const reader = new ByteReader(bytes)
   reader.u32()
-  if (reader.u32() !== checksum(bytes.subarray(8))) return
+  if (reader.u32() !== crc32(bytes.subarray(8))) return
   const format = reader.u32()
   if (format > FORMAT_VERSION) throw tooNew(name, format)
   reader.u32()

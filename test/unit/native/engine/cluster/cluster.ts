@@ -1,6 +1,5 @@
 /** A cluster for tests: nodes without disks on one virtual clock, and applications that connect to them. */
 
-import { crc32 } from 'node:zlib'
 import type { NodeId } from '../../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { Millis } from '../../../../../src/base/time.ts'
@@ -170,7 +169,7 @@ export class TestCluster {
   }
 
   #countedLog(): MemoryLog {
-    const log = new MemoryLog({ checksum: crc32 as never })
+    const log = new MemoryLog()
     const { recovered = log.recovered } = this.#options
     Object.assign(log, { recovered })
     const commit = log.commit.bind(log)

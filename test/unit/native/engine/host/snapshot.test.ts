@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { crc32 } from '../../../../../src/base/binary/crc.ts'
 import { hashBytes } from '../../../../../src/base/binary/hash.ts'
 import { isTroupeError, TroupeError } from '../../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
@@ -235,7 +236,7 @@ describe('snapshot files', () => {
     const head = file.read(0, 512)
     const view = new DataView(head.buffer)
     view.setUint32(8, 4, true)
-    view.setUint32(4, disk.crc32(head.subarray(8)), true)
+    view.setUint32(4, crc32(head.subarray(8)), true)
     file.write(0, head)
     expect(
       isTroupeError(

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest'
 import { viewOf } from '../../../../../../src/base/binary/bytes.ts'
-import { crc32 } from '../../../../../../src/base/binary/crc.ts'
 import { BATCH_HEADER, SECTOR, writeBatchHeader } from '../../../../../../src/native/engine/host/log/format.ts'
 import type { VirtualDisk } from '../../../../../../src/testing/simulation/world/disk.ts'
 import { append, commit, contents, entry, group, open, virtualDisk } from './scene.ts'
@@ -66,7 +65,7 @@ describe('old bytes in a recycled segment', () => {
       const segment = 2 + Math.floor(at / SECTOR)
       const header = { version: 1, segment, sequence, segmentFirst: 1, synced: sequence - 1, salt: 0, segmentBytes: 0 }
       const place = bytes.subarray(at * (BATCH_HEADER + 1)).subarray(0, BATCH_HEADER)
-      writeBatchHeader({ bytes: place, view: viewOf(place) }, header, { length: 0, digest: 0 }, crc32)
+      writeBatchHeader({ bytes: place, view: viewOf(place) }, header, { length: 0, digest: 0 })
     }
     return bytes
   }

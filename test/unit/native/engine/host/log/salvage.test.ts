@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
+import { crc32 } from '../../../../../../src/base/binary/crc.ts'
 import { Batch } from '../../../../../../src/native/engine/host/log/batch.ts'
 import { encodeVote, nextChain, RECORD } from '../../../../../../src/native/engine/host/log/format.ts'
 import { encodeCheckpoint } from '../../../../../../src/native/engine/host/log/replay.ts'
@@ -189,12 +190,11 @@ describe('a log with damage in the middle', () => {
   })
   test('damage in a log of version 0.1.0 is reported once, and not at each later start', async () => {
     const disk = virtualDisk()
-    const checksum = (part: Uint8Array, seed?: number): number => disk.crc32(part, seed)
     const write = (sequence: number, kind: number, payload: Uint8Array): void => {
       const segment = sequence < 3 ? 1 : 2
       const at = sequence % 2 === 1 ? 0 : 512
       const file = at === 0 ? disk.open(`log-0000000${segment}`, 16 * 1024) : disk.open(`log-0000000${segment}`)
-      const payloadCrc = checksum(payload)
+      const payloadCrc = crc32(payload)
       const isEntry = kind === RECORD.command
       const position = isEntry ? { index: 1, term: 1 } : { index: 0, term: 0 }
       const chain = isEntry ? nextChain(0, { kind, ...position, payloadCrc }) : 0
@@ -204,7 +204,7 @@ describe('a log with damage in the middle', () => {
       const header = { version: 1, segment, sequence, segmentFirst, synced: sequence - 1, salt: 0, segmentBytes: 0 }
       file.write(
         at,
-        batch.seal(header, checksum, () => {}),
+        batch.seal(header, () => {}),
       )
     }
     // The checkpoints of version 0.1.0 had no hash of the last entry.
