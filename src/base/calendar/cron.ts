@@ -1,10 +1,10 @@
-import { Cron } from 'croner'
+import { Cron, CronPattern } from 'croner'
 import { badArgument, nearestName } from '../argument.ts'
 import { messageOf } from '../error.ts'
 import { KEY_LIMIT_BYTES } from '../limit.ts'
 import { type Calendar, daysOf, isCalendar, neverFires, readCalendar } from './calendar.ts'
 import { civilOf } from './civil.ts'
-import { PlainCrons, readField } from './plain-cron.ts'
+import { ZoneClocks } from './zone-clocks.ts'
 
 const SECOND_MICROS = 1_000_000
 const DAY_SECONDS = 86_400
@@ -44,7 +44,6 @@ interface KnownTimes {
  */
 export class CronTimes {
   readonly #known = new Map<string, KnownTimes>()
-  readonly #plain = new PlainCrons()
 
   /** Like {@link planCron}, but uses cached times: may return fewer times than `most`, down to `fewest`. */
   next(
@@ -58,11 +57,9 @@ export class CronTimes {
       const later = known.times.filter((time) => time > after)
       if (later.length >= fewest || known.isAll) return later.slice(0, most)
     }
-    const plain = this.#plain.next(cron, timeZone, after, most)
-    const isKnown = plain.length >= fewest
-    const times = isKnown ? plain : planCron(cron, timeZone, after, most)
+    const times = planCron(cron, timeZone, after, most)
     this.#known.delete(key)
-    this.#known.set(key, { after, times, isAll: !isKnown && times.length < most })
+    this.#known.set(key, { after, times, isAll: times.length < most })
     const [oldest] = this.#known.keys()
     if (this.#known.size > KNOWN_LIMIT && oldest !== undefined) this.#known.delete(oldest)
     return times
@@ -103,49 +100,51 @@ export function planCron(spec: string, timeZone: string, afterMicros: number, co
   if (!/^\S+(\s+\S+){4,6}$|^@[a-z]+$/i.test(spec.trim())) {
     throw badArgument('cron', "an expression of five fields, such as '0 3 * * *' for 3:00 each day", spec)
   }
-  checkTimeZone(timeZone)
-  return (namesTimes(spec) ? planNamedTimes : planFields)(spec, timeZone, afterMicros, count)
+  const clocks = clocksOf(timeZone)
+  return namesTimes(spec)
+    ? planNamedTimes(spec, clocks, afterMicros, count)
+    : planFields(spec, timeZone, afterMicros, count)
 }
 
 /** Whether the fields for the time of day have no wildcard, and leave out an hour. */
 function namesTimes(spec: string): boolean {
   const fields = spec.trim().split(/\s+/)
   const time = fields.slice(0, fields.length === 5 ? 2 : 3)
-  return time.every((field) => !/[*?@]/.test(field)) && readField(time.at(-1) ?? '', 0, 23)?.length !== 24
+  // The pattern has a 1 or a 0 for each hour.
+  return (
+    time.every((field) => !/[*?@]/.test(field)) && byCroner(spec, () => new CronPattern(spec.trim())).hour.includes(0)
+  )
 }
 
 /** Lists the times that the zone's clocks show, as if they never changed, and gives each of them one moment. */
-function planNamedTimes(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
-  const plain = new PlainCrons()
+function planNamedTimes(spec: string, clocks: ZoneClocks, afterMicros: number, count: number): readonly number[] {
   const times = new Set<number>()
-  let from = Math.max(0, plain.reachedAt(afterMicros, timeZone))
+  let from = Math.max(0, clocks.reachedAt(afterMicros))
   while (times.size < count) {
     const wanted = count - times.size
     const shown = planFields(spec, 'UTC', from, wanted)
     let moment = afterMicros
     for (const time of shown) {
-      moment = plain.momentOf(time, timeZone)
+      moment = clocks.momentOf(time)
       if (moment > afterMicros) times.add(moment)
     }
     if (shown.length < wanted) break
     // All times of a skipped hour have the same moment.
-    from = Math.max(shown.at(-1) ?? from, plain.reachedAt(moment, timeZone))
+    from = Math.max(shown.at(-1) ?? from, clocks.reachedAt(moment))
   }
   return [...times].filter(Number.isSafeInteger)
 }
 
 function planCalendar(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
   const calendar = readCalendar(spec)
-  checkTimeZone(timeZone)
-  const plain = new PlainCrons()
+  const clocks = clocksOf(timeZone)
   // Use a set, because two times of a calendar become one if the clocks skip both.
   const times = new Set<number>()
   const hourly = hourlyCron(calendar)
   // Begin a day earlier, because it may still be the day before in the calendar's time zone.
   for (const day of daysOf(calendar, Math.floor(afterMicros / DAY_MICROS) - 1)) {
     if (times.size >= count) break
-    const momentOf = (minute: number): number =>
-      plain.momentOf((day * DAY_SECONDS + minute * 60) * SECOND_MICROS, timeZone)
+    const momentOf = (minute: number): number => clocks.momentOf((day * DAY_SECONDS + minute * 60) * SECOND_MICROS)
     const [start, end] = [momentOf(0), momentOf(24 * 60)]
     const ofDay =
       hourly === undefined || end - start === DAY_MICROS
@@ -163,19 +162,26 @@ function hourlyCron({ minutes }: Calendar): string | undefined {
 }
 
 function planFields(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
+  // With an offset, croner need not ask `Intl` for each time.
+  const zone = timeZone === '' || timeZone === 'UTC' ? { utcOffset: 0 } : { timezone: timeZone }
+  const times = byCroner(spec, () =>
+    new Cron(spec.trim(), { ...zone, paused: true }).nextRuns(count, isoText(afterMicros)),
+  )
+  return times.map((time) => time.getTime() * 1000).filter(Number.isSafeInteger)
+}
+
+function byCroner<Result>(spec: string, ask: () => Result): Result {
   try {
-    const cron = new Cron(spec.trim(), { timezone: timeZone || 'UTC', paused: true })
-    const times = cron.nextRuns(count, isoText(afterMicros)).map((time) => time.getTime() * 1000)
-    return times.filter(Number.isSafeInteger)
+    return ask()
   } catch (cause) {
     const reason = messageOf(cause)
     throw badArgument('cron', 'a valid cron expression', spec, { remedy: reason, cause })
   }
 }
 
-function checkTimeZone(timeZone: string): void {
+function clocksOf(timeZone: string): ZoneClocks {
   try {
-    new Intl.DateTimeFormat('en', { timeZone: timeZone || 'UTC' })
+    return new ZoneClocks(timeZone)
   } catch (cause) {
     const near = nearestName(timeZone, Intl.supportedValuesOf('timeZone'))
     const remedy = near === undefined ? {} : { remedy: `did you mean '${near}'?` }

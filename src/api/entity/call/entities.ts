@@ -156,8 +156,9 @@ export class Entities implements Working {
   }
 
   #next(cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis): WallMillis | undefined {
-    this.#cronTimes.check(cron.cron, cron.timeZone)
     const [next] = this.#cronTimes.next(cron, after * MICROS, { fewest: 1, most: 1 })
+    // A check displaces the cached time, and an expression with a next time needs none.
+    if (next === undefined) this.#cronTimes.check(cron.cron, cron.timeZone)
     return next === undefined ? undefined : next / MICROS
   }
 }

@@ -26,8 +26,8 @@ const TIMES = { fewest: 24, most: 48 }
 /** How many plans for schedules are under way at once. */
 const MOST_AT_ONCE = 256
 /**
- * The most plans for schedules that may start in one turn of the event loop if their times are not cached. A plan for a
- * rare day blocks the node for some 30 ms.
+ * The most plans for schedules that may start in one turn of the event loop if their times are not cached. A plan
+ * blocks the node for 3 to 10 ms, and one for a rare day for some 30 ms.
  */
 const MOST_NEW = 4
 /** How many plans a schedule may be behind before the leader skips times, which then do not count as missed. */
