@@ -10,8 +10,6 @@ const MARKS: readonly (readonly [encoding: string, mark: readonly number[]])[] =
 ]
 /** The higher bytes of Latin, Greek, Cyrillic, Hebrew and Arabic characters in UTF-16. */
 const HIGHER_BYTES = ['\0', '\u0003', '\u0004', '\u0005', '\u0006']
-/** The characters 0x80 to 0x9F of Windows-1252. Node 20 and some later versions take them for control characters. */
-const WINDOWS = '€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ'
 const SHOWN_LENGTH = 20
 
 /** The encoding that a byte order mark names at the beginning of a text; undefined without one. */
@@ -26,12 +24,7 @@ export function markedEncoding(start: Uint8Array): string | undefined {
  * @param encoding its name; by default the one of the byte order mark, otherwise UTF-8
  */
 export function decodeText(bytes: Uint8Array, what: string, encoding?: string): string {
-  const assumed = encoding ?? markedEncoding(bytes) ?? 'utf-8'
-  const text = new PartDecoder(assumed, what).decode(bytes, true)
-  if (encoding !== undefined || !HIGHER_BYTES.some((byte) => text.includes(byte))) return text
-  throw invalidArgument(
-    `${what} has control characters, like binary data or UTF-16 without a byte order mark: convert it to UTF-8`,
-  )
+  return new PartDecoder(bytes, encoding).decode(bytes, true, () => what)
 }
 
 /** Decodes a file in the format PEM for OpenSSL, which refuses indented lines. The text around a block may have any bytes. */
@@ -39,32 +32,46 @@ export function decodePem(bytes: Uint8Array): string {
   return new TextDecoder(markedEncoding(bytes)).decode(bytes).replace(/^[\t ]+/gm, '')
 }
 
+/** Decodes a text while its parts arrive. */
 export class PartDecoder {
-  readonly #what: string
-  readonly #decoder: InstanceType<typeof TextDecoder>
+  readonly #isNamed: boolean
+  readonly #strict: InstanceType<typeof TextDecoder>
+  /** The strict decoder does not say where it has failed. This one puts U+FFFD there. */
+  readonly #lenient: InstanceType<typeof TextDecoder>
 
-  constructor(encoding: string, what: string) {
-    this.#what = what
+  /** @param encoding its name; by default the one of the byte order mark in `start`, otherwise UTF-8 */
+  constructor(start: Uint8Array, encoding: string | undefined) {
+    this.#isNamed = encoding !== undefined
     try {
-      this.#decoder = new TextDecoder(encoding, { fatal: true })
+      this.#strict = new TextDecoder(encoding ?? markedEncoding(start), { fatal: true })
     } catch (cause) {
       throw badArgument('encoding', "a name such as 'windows-1252', 'utf-16le' or 'shift_jis'", encoding, { cause })
     }
+    this.#lenient = new TextDecoder(this.#strict.encoding)
   }
 
-  decode(part: Uint8Array, isLast: boolean): string {
-    const { encoding } = this.#decoder
+  /** @param subjectOf returns the subject of an error message, from the text of this part before the wrong byte */
+  decode(part: Uint8Array, isLast: boolean, subjectOf: (before: string) => string): string {
+    const { encoding } = this.#strict
+    let text: string
     try {
-      const text = this.#decoder.decode(part, { stream: !isLast })
-      return encoding === 'windows-1252' ? text.replace(/[\u0080-\u009f]/g, windowsCharacter) : text
+      // Without `stream`, Node 20 and some later versions take the euro sign of Windows-1252 for a control character.
+      text = this.#strict.decode(part, { stream: !isLast || encoding === 'windows-1252' })
     } catch (cause) {
-      const [before = ''] = new TextDecoder(encoding).decode(part).split('\ufffd')
-      const place = before === '' ? 'at its beginning' : `after '${before.slice(-SHOWN_LENGTH).trimStart()}'`
-      throw invalidArgument(`${this.#what} is not ${encoding.toUpperCase()} ${place}`, cause)
+      const [before = ''] = this.#lenient.decode(part).split('\ufffd', 1)
+      const shown = before
+        .slice(-SHOWN_LENGTH)
+        .replace(/.*[\r\n]/s, '')
+        .trimStart()
+      const place = shown === '' ? 'at its beginning' : `after '${shown}'`
+      throw invalidArgument(`${subjectOf(before)} is not ${encoding.toUpperCase()} ${place}`, cause)
     }
+    if (!isLast) this.#lenient.decode(part, { stream: true })
+    const control = this.#isNamed ? undefined : HIGHER_BYTES.find((byte) => text.includes(byte))
+    if (control === undefined) return text
+    const subject = subjectOf(text.slice(0, text.indexOf(control)))
+    throw invalidArgument(
+      `${subject} has control characters, like binary data or UTF-16 without a byte order mark: convert it to UTF-8`,
+    )
   }
-}
-
-function windowsCharacter(control: string): string {
-  return WINDOWS.charAt(control.charCodeAt(0) - 0x80)
 }

@@ -168,6 +168,7 @@ export function parseCommandLine(command: Syntax, words: readonly string[]): Com
   const end = command.takesCommand === true ? words.indexOf('--') : -1
   const { tokens } = parseArgs({
     args: end === -1 ? [...words] : words.slice(0, end),
+    // The strict mode refuses a negative number, as in `--by -2`, and suggests no name for an unknown option.
     strict: false,
     allowPositionals: true,
     tokens: true,

@@ -3,7 +3,7 @@
 import { invalidArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
-import { decodeText, markedEncoding, PartDecoder } from '../../../base/value/encoding.ts'
+import { decodeText, PartDecoder } from '../../../base/value/encoding.ts'
 import type { Terminal } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
 
@@ -14,8 +14,10 @@ export const ENCODING_FLAG: Flags = {
   },
 }
 
-const REMEDY = 'convert it to UTF-8, or name its encoding with --encoding, such as windows-1252 or utf-16le'
-const [LINE_FEED, RETURN] = [10, 13]
+const CONVERT = 'convert it to UTF-8'
+const NAME_IT = 'name its encoding with --encoding, such as windows-1252 or utf-16le'
+/** A line ends with a line feed, with a carriage return as on old Macs, or with both. */
+const LINE_END = /\r\n?|\n/
 
 export async function readInput(line: CommandLine, terminal: Terminal): Promise<string> {
   const chunks: Uint8Array[] = []
@@ -53,9 +55,15 @@ export function isFilled({ text }: Pick<InputLine, 'text'>): boolean {
 }
 
 export async function* readLines(line: CommandLine, input: Input): AsyncGenerator<readonly InputLine[]> {
-  const splitter = new LineSplitter(input.name, line.has('encoding') ? 'utf-8' : undefined)
-  for await (const chunk of utf8Of(input, line.text('encoding'))) yield splitter.push(chunk)
-  yield [splitter.end()]
+  const splitter = new LineSplitter(input.name)
+  let decoder: PartDecoder | undefined
+  const linesIn = (chunk: Uint8Array, isLast: boolean): readonly InputLine[] => {
+    const known = decoder ?? new PartDecoder(chunk, line.text('encoding'))
+    decoder = known
+    return splitter.push(decoded(() => known.decode(chunk, isLast, (before) => splitter.lineAfter(before))))
+  }
+  for await (const chunk of input.bytes()) yield linesIn(chunk, false)
+  yield [...linesIn(new Uint8Array(), true), splitter.end()]
 }
 
 /** Reads batches until their items are enough. Returns these items, and all batches from the first one on. */
@@ -80,68 +88,46 @@ export async function lookAhead<Item>(
   return [first, all()]
 }
 
-/** Recodes an input from another encoding to UTF-8, so that the bytes of a line feed separate lines. */
-async function* utf8Of(input: Input, given: string | undefined): AsyncGenerator<Uint8Array> {
-  let decoder: PartDecoder | undefined
-  let isFirst = true
-  for await (const chunk of input.bytes()) {
-    const encoding = given ?? (isFirst ? markedEncoding(chunk) : undefined) ?? 'utf-8'
-    if (isFirst && encoding !== 'utf-8') decoder = new PartDecoder(encoding, input.name)
-    isFirst = false
-    yield decoder === undefined ? chunk : Buffer.from(decoded(() => decoder?.decode(chunk, false) ?? ''))
-  }
-  if (decoder !== undefined) yield Buffer.from(decoded(() => decoder?.decode(new Uint8Array(), true) ?? ''))
-}
-
+/** Splits a text into lines, and counts their bytes while they arrive, which `node:readline` does not. */
 class LineSplitter {
   readonly #name: string
-  readonly #encoding: string | undefined
-  /** The parts of the line that has no end yet. */
-  #parts: Uint8Array[] = []
+  /** The line that has no end yet. */
+  #text = ''
   #bytes = 0
   #number = 1
-  #lastByte: number | undefined
+  #followsReturn = false
 
-  /**
-   * Reads lines in a given encoding.
-   *
-   * @param encoding undefined: text that may be in another encoding than UTF-8 is refused
-   */
-  constructor(name: string, encoding: string | undefined) {
+  constructor(name: string) {
     this.#name = name
-    this.#encoding = encoding
   }
 
-  /** A line ends with a line feed, with a carriage return as on old Macs, or with both. */
-  push(chunk: Uint8Array): readonly InputLine[] {
+  push(part: string): readonly InputLine[] {
     const lines: InputLine[] = []
-    let from = 0
-    for (let at = 0; at < chunk.length; at++) {
-      if (chunk[at] !== LINE_FEED && chunk[at] !== RETURN) continue
-      if (chunk[at] === RETURN || (chunk[at - 1] ?? this.#lastByte) !== RETURN) {
-        this.#add(chunk.subarray(from, at))
-        lines.push(this.end())
-      }
-      from = at + 1
+    for (const [at, text] of this.#split(part).entries()) {
+      if (at > 0) lines.push(this.end())
+      this.#bytes += Buffer.byteLength(text)
+      if (this.#bytes > PAYLOAD_LIMIT_BYTES) throw tooLong(this.lineAfter(''))
+      this.#text += text
     }
-    this.#add(chunk.subarray(from))
-    this.#lastByte = chunk.at(-1) ?? this.#lastByte
+    if (part !== '') this.#followsReturn = part.endsWith('\r')
     return lines
   }
 
-  /** Ends the present line. */
+  /** Ends the present line. It begins with a byte order mark if two files were joined there. */
   end(): InputLine {
-    const what = `line ${this.#number} of ${this.#name}`
-    const text = this.#bytes === 0 ? '' : decoded(() => decodeText(Buffer.concat(this.#parts), what, this.#encoding))
-    this.#parts = []
+    const text = this.#text.replace(/^\ufeff/, '')
+    this.#text = ''
     this.#bytes = 0
     return { number: this.#number++, text }
   }
 
-  #add(part: Uint8Array): void {
-    this.#bytes += part.length
-    if (this.#bytes > PAYLOAD_LIMIT_BYTES) throw tooLong(`line ${this.#number} of ${this.#name}`)
-    this.#parts.push(part)
+  /** Names the line that would be open after this part. */
+  lineAfter(part: string): string {
+    return `line ${this.#number + this.#split(part).length - 1} of ${this.#name}`
+  }
+
+  #split(part: string): readonly string[] {
+    return (this.#followsReturn ? part.replace(/^\n/, '') : part).split(LINE_END)
   }
 }
 
@@ -157,6 +143,7 @@ function decoded<Result>(decode: () => Result): Result {
   try {
     return decode()
   } catch (error) {
-    throw isTroupeError(error) ? invalidArgument(`${error.message}: ${REMEDY}`, error) : error
+    if (!isTroupeError(error)) throw error
+    throw invalidArgument(`${error.message.replace(`: ${CONVERT}`, '')}: ${CONVERT}, or ${NAME_IT}`, error)
   }
 }

@@ -36,9 +36,9 @@ describe('text of a file', () => {
   })
 
   test('a text decoder joins the two parts of a character whose bytes arrive in different chunks', () => {
-    const decoder = new PartDecoder('utf-16le', 'it')
     const bytes = utf16(`\ufeff${TEXT}`)
+    const decoder = new PartDecoder(bytes, undefined)
     const parts = [bytes.subarray(0, 7), bytes.subarray(7), new Uint8Array()]
-    expect(parts.map((part, at) => decoder.decode(part, at === 2)).join('')).toBe(TEXT)
+    expect(parts.map((part, at) => decoder.decode(part, at === 2, () => 'it')).join('')).toBe(TEXT)
   })
 })

@@ -72,6 +72,13 @@ describe('queue send --lines', () => {
     expect(terminal.errors[0]).toContain('no line was sent')
   })
 
+  test('the error for a wrong byte names its line also if the part begins within a character', async () => {
+    const terminal = new FakeTerminal()
+    terminal.stdin = ['a\r', '\n\xc3', '\xa9\r\ncaf\xe9\n'].map((text) => Buffer.from(text, 'latin1'))
+    expect(await terminal.run('queue send q --lines')).toBe(2)
+    expect(terminal.errors[0]).toContain("line 3 of standard input is not UTF-8 after 'caf'")
+  })
+
   test('if a queue is full, the error of `queue send --lines` lists the lines that were not sent', async () => {
     const terminal = new FakeTerminal()
     await terminal.troupe.queue(defineQueue('small', { limit: 3 })).send('0')
