@@ -19,7 +19,7 @@ export const SOURCE_FLAGS: Flags = {
   separator: { value: 'CHARACTER', help: "CSV: default: the one of , ; | and 'tab' that fits" },
   'header-line': { value: 'N', help: 'CSV: the line with the names of the columns; default: the first below a title' },
   columns: { value: 'NAME,…', help: 'CSV: the names for a file without a header; with --header-line, they replace it' },
-  decimal: { value: 'MARK', help: 'CSV: point or comma, for --typed; default: detected for each column' },
+  decimal: { value: 'MARK', help: 'CSV: point or comma, for --typed; default: the one that the first numbers show' },
   ...ENCODING_FLAG,
 }
 

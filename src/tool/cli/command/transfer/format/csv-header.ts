@@ -68,14 +68,7 @@ export function headerNote(
   if (number !== rows[0]?.number) return `the header is in line ${number}; the lines above it are left out`
   if (line.has('header-line')) return undefined
   if (line.has('columns')) return `line ${number} has the names of --columns, and is left out`
-  if (!line.has('key') && standsApart(rows))
-    return `line ${number} counts as the header: if it is a title, give --header-line`
   if (hasRecords || isNamed(line, header)) return undefined
-  return `line ${number} counts as the header (${cells.join().slice(0, 60)}): if it is data, ${NO_HEADER}`
-}
-
-/** Whether an empty line follows the first row, but not the second one. */
-function standsApart([first, second, third]: readonly Row[]): boolean {
-  if (first === undefined || second === undefined) return false
-  return second.number > first.number + 1 && third?.number === second.number + 1
+  const remedy = `if it is data, ${NO_HEADER}; if it is a title, give --header-line`
+  return `line ${number} counts as the header (${cells.join().slice(0, 60)}): ${remedy}`
 }

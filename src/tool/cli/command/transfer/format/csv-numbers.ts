@@ -1,4 +1,4 @@
-/** Reads numbers with decimal commas and thousands separators. All numbers of a column have the same decimal mark. */
+/** Reads numbers with decimal commas and thousands separators. All numbers of a file have the same decimal mark. */
 
 import type { CommandLine } from '../../../line/command-line.ts'
 
@@ -23,22 +23,20 @@ export interface Cell {
 export class CsvNumbers {
   readonly #line: CommandLine
   readonly #given: DecimalMark | undefined
-  readonly #onGuess: ((note: string) => void) | undefined
-  /** The mark of each column, and the cell that has decided it. */
-  readonly #known = new Map<string, Cell & { readonly mark: DecimalMark }>()
+  readonly #isCommaSeparated: boolean
+  /** The mark of the file, and the cell that has decided it. */
+  #known: (Cell & { readonly mark: DecimalMark }) | undefined
 
-  /** @param onGuess told when a number such as 1.234 is read as JSON, although no other number shows its mark */
-  constructor(line: CommandLine, onGuess: ((note: string) => void) | undefined) {
+  constructor(line: CommandLine, separator: string) {
     this.#line = line
     this.#given = line.choice('decimal', DECIMAL_MARKS)
-    this.#onGuess = onGuess
+    this.#isCommaSeparated = separator === ','
   }
 
-  /** Notes the mark of a column if only one fits this cell. */
+  /** Notes the mark if only one fits this cell. */
   learn(cell: Cell): void {
-    if (this.#known.has(cell.column)) return
     const [mark, other] = DECIMAL_MARKS.filter((each) => FORMS[each].test(cell.text))
-    if (mark !== undefined && other === undefined) this.#known.set(cell.column, { ...cell, mark })
+    if (mark !== undefined && other === undefined) this.#known ??= { ...cell, mark }
   }
 
   /** Returns the JSON of a number, and any other text as it is. */
@@ -46,29 +44,18 @@ export class CsvNumbers {
     const readings = { point: read(cell.text, 'point'), comma: read(cell.text, 'comma') }
     if (readings.point === readings.comma) return readings.point ?? cell.text
     this.learn(cell)
-    const known = this.#known.get(cell.column)
-    const mark = this.#given ?? known?.mark ?? this.#guess(cell)
+    // Programs that separate cells with commas write decimal points.
+    if (this.#isCommaSeparated && !cell.text.includes(',')) this.#known ??= { ...cell, mark: 'point' }
+    const mark = this.#given ?? this.#known?.mark
+    if (mark === undefined)
+      throw this.#line.wrong(`${described(cell)}, which can be ${readings.point} or ${readings.comma}: ${REMEDY}`)
     const json = readings[mark]
     if (json !== undefined) return json
     const reason =
       this.#given === undefined
-        ? `'${known?.text}' in line ${known?.number} was read with a decimal ${mark}: write all numbers alike, or ${REMEDY}`
+        ? `'${this.#known?.text}' in line ${this.#known?.number} was read with a decimal ${mark}: write all numbers alike, or ${REMEDY}`
         : `--decimal is ${mark}: correct the number or the option`
     throw this.#line.wrong(`${described(cell)}, but ${reason}`)
-  }
-
-  /** Follows the other columns if they agree, and one of them uses the same sign. */
-  #guess(cell: Cell): DecimalMark {
-    const sign = cell.text.includes(',') ? ',' : '.'
-    const others = [...this.#known.values()]
-    const model = others.find(({ text }) => text.includes(sign))
-    const mark = model?.mark ?? 'point'
-    const doubt = `${described(cell)}, which can be ${DECIMAL_MARKS.map((each) => read(cell.text, each)).join(' or ')}`
-    if ((model === undefined && sign === ',') || others.some((other) => other.mark !== mark))
-      throw this.#line.wrong(`${doubt}: ${REMEDY}`)
-    if (model === undefined) this.#onGuess?.(`${doubt}; it counts as the first, unless you give --decimal comma`)
-    this.#known.set(cell.column, { ...cell, mark })
-    return mark
   }
 }
 

@@ -33,8 +33,7 @@ export function csvItems(line: CommandLine, lines: Lines, { start, fields, onNot
     })
     const header = headerOf(line, first)
     if (header === undefined) return
-    // Programs that separate cells with commas write decimal points.
-    const table = new Table(line, header, fields, new CsvNumbers(line, separator === ',' ? undefined : tell))
+    const table = new Table(line, header, fields, new CsvNumbers(line, separator))
     const sample = first.filter(({ number }) => number > header.number).slice(0, FIRST_ROWS)
     for (const row of sample) table.learn(row)
     const note = headerNote(line, header, first, table.hasRecords)
@@ -132,7 +131,7 @@ class Table {
     return this.#names[0] === '' && /^\d+$/.test(cells[0] ?? '')
   }
 
-  /** Looks for the decimal marks of the columns. */
+  /** Looks for the decimal mark. */
   learn({ number, cells }: Row): void {
     for (const [at, column] of this.#names.entries())
       if (this.#typed.has(column)) this.#numbers.learn({ column, number, text: cells[at] ?? '' })

@@ -19,7 +19,10 @@ const SEPARATORS = [',', ';', '\t', '|']
 /** Excel reads the separator from a first line such as `sep=;`. */
 const SEPARATOR_LINE = /^"?sep=(.)"?\s*$/i
 
-/** Returns the separator that splits the most of the first lines into equally many cells. */
+/**
+ * Returns the separator that occurs in the most of the first lines, outside of quotes. The library's `delimiter_auto`
+ * throws for a character beyond ASCII.
+ */
 export function separatorOf(line: CommandLine, start: readonly InputLine[]): string {
   const given = line.text('separator')?.replace(/^(tab|\\t)$/, '\t')
   if (given !== undefined && !/^[^"\n\r]$/.test(given))
@@ -29,27 +32,12 @@ export function separatorOf(line: CommandLine, start: readonly InputLine[]): str
   const heads = start.map((each) => each.text.slice(0, GUESSED_FROM))
   const text = heads.join('\n').slice(0, GUESSED_FROM)
   const unquoted = text.replaceAll(/"(?<=(?:^|[,;\t|] *)")[^"]*(?:""[^"]*)*(?:"|$(?!.))/gms, '').split('\n')
-  const fits = SEPARATORS.map((separator) => ({ separator, ...commonWidth(unquoted, separator) }))
-  const [best, second] = fits.sort((a, b) => b.rows - a.rows || b.width - a.width)
-  if (best === undefined || second === undefined || second.rows === 0 || second.rows < best.rows)
-    return best?.separator ?? ','
-  const width = line.list('columns')?.length
-  if (best.width === width && second.width !== width) return best.separator
-  // Commas between digits are decimal commas, and those before a blank in the header belong to a name.
-  const hasCommas = unquoted.some((row, at) => /(?<!\d),|,(?!\d)/.test(at === 0 ? row.replaceAll(', ', '') : row))
-  const isDecimal = best.separator === ',' && !hasCommas
-  if (isDecimal || (second.width === width && best.width !== width)) return second.separator
-  if (best.width === width)
-    throw line.wrong(
-      `both '${best.separator}' and '${second.separator}' give ${width} columns: choose one with --separator`,
-    )
-  return best.separator
-}
-
-function commonWidth(lines: readonly string[], separator: string): { readonly width: number; readonly rows: number } {
-  const widths = lines.map((text) => text.split(separator).length).filter((width) => width > 1)
-  const counts = widths.map((width) => ({ width, rows: widths.filter((other) => other === width).length }))
-  return counts.sort((a, b) => b.rows - a.rows || b.width - a.width)[0] ?? { width: 1, rows: 0 }
+  const counts = SEPARATORS.map((separator) => unquoted.filter((row) => row.includes(separator)).length)
+  const most = Math.max(1, ...counts)
+  const [found = ',', other] = SEPARATORS.filter((_, at) => counts[at] === most)
+  if (other === undefined) return found
+  const shown = (separator: string): string => separator.replace('\t', 'tab')
+  throw line.wrong(`both '${shown(found)}' and '${shown(other)}' can separate the cells: choose one with --separator`)
 }
 
 export async function* readRows(line: CommandLine, lines: Lines, separator: string): AsyncGenerator<readonly Row[]> {

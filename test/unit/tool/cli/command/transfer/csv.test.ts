@@ -10,13 +10,13 @@ async function read(stdin: string, flags: string, kind = 'queue') {
 
 test.each<[string, string, unknown[]]>([
   ['ann@a.org\nvalue\n', '--columns value', ['ann@a.org', 'value']],
-  ['1,5;2,5\n', '--columns a,b --typed a,b', [{ a: 1.5, b: 2.5 }]],
-  ['ann;1,5\n', '--columns a,b --typed b', [{ a: 'ann', b: 1.5 }]],
-  ['a;b, net\nann;1,5\n', '--header-line 1', [{ a: 'ann', 'b, net': '1,5' }]],
+  ['1,5;2,5\n', '--columns a,b --typed a,b --separator ;', [{ a: 1.5, b: 2.5 }]],
+  ['a;b\nann;1,5\n', '--typed b', [{ a: 'ann', b: 1.5 }]],
+  ['a;b, net\nann;1,5\n', '--header-line 1 --separator ;', [{ a: 'ann', 'b, net': '1,5' }]],
   [',age\nann,7\n', '--header-line 1 --columns name,age', [{ name: 'ann', age: '7' }]],
   ['a;b\n12.000;1.234,5\n', '--typed a,b', [{ a: 12_000, b: 1234.5 }]],
   ['KEY,value\nann,7\n', '--typed VALUE', [7]],
-  ['id,min;max\n1,2;3\n', '--key id', [{ id: '1', 'min;max': '2;3' }]],
+  ['id,min;max\n1,2;3\n', '--key id --separator ,', [{ id: '1', 'min;max': '2;3' }]],
   ['id,zip,a,b\n1,01234,"1,2",1.234\n', '--key id', [{ id: '1', zip: '01234', a: '1,2', b: '1.234' }]],
   ['value,Value\n1,2\n', '--plain --typed Value', [{ value: '1', Value: 2 }]],
   ['key;value\na;1.234\nb;-1.234.567,5\nc;1\u202f234,5\nd;1,5E+3', '--typed value', [1234, -1234567.5, 1234.5, 1500]],
@@ -36,7 +36,6 @@ test.each<[string, string, unknown, string]>([
   ['Priority,Value\nhigh,7\n', '', { Priority: 'high', Value: '7' }, 'each row counts as a plain object'],
   ['A,B\n1,2\n', '--columns a,b', { a: '1', b: '2' }, 'line 1 has the names of --columns'],
   [',name\n0,Ann\n', '', { name: 'Ann' }, 'the first column has no name, and is left out'],
-  ['key;value\na;1.234\n', '--typed value', 1.234, "has '1.234', which can be 1.234 or 1234"],
 ])('an import of %j names its guess', async (text, flags, value, note) => {
   expect(await read(text, flags)).toEqual({ code: 0, values: [value], said: expect.stringContaining(note) })
 })
@@ -46,13 +45,19 @@ test.each([
   ['1001,2026-03-04\n1002,2026-03-05\n', '', "'2026-03-04' looks like data"],
   ['Ann,ann@a.org\nBob,bob@b.org\n', '', "'ann@a.org' looks like data"],
   ['1,2,3\n', '--columns a,b', '--columns has no name for column 3'],
-  ['a,b;c\n', '--columns x,y', "both ',' and ';' give 2 columns"],
+  ['a,b;c\n', '--columns x,y', "both ',' and ';' can separate the cells: choose one with --separator"],
+  ['a\tb, net\nann\t1,5\n', '', "both ',' and 'tab' can separate the cells"],
   [',age\nann,7\n', '', 'give --header-line 1 and name all columns with --columns'],
   ['Id,ID\n1,2\n', '--key id', "'id' can be 'Id' or 'ID'"],
   ['a;b\n1,234;x\n', '--typed a', "line 2 has '1,234', which can be 1234 or 1.234: give --decimal"],
-  ['a;b\n1.234;1,5\n', '--typed a,b', 'which can be 1.234 or 1234: give --decimal'],
+  ['a;b\n1.234;x\n', '--typed a', 'which can be 1.234 or 1234: give --decimal'],
+  [
+    'a;b\n1.5;1,5\n',
+    '--typed a,b',
+    "the column 'b' in line 2 has '1,5', but '1.5' in line 2 was read with a decimal point",
+  ],
   ['a;b\n1,5;x\n1.5;y\n', '--typed a', "line 3 has '1.5', but '1,5' in line 2 was read with a decimal comma"],
-  [`a;b\n${'1.234;x\n'.repeat(200)}1,5;x\n`, '--typed a', "'1.234' in line 2 was read with a decimal point"],
+  [`a,b\n${'1.234,x\n'.repeat(200)}"1,5",x\n`, '--typed a', "'1.234' in line 2 was read with a decimal point"],
   ['a;b\n1.5;x\n', '--typed a --decimal comma', 'but --decimal is comma'],
   ['a;b\n1,2,3;x\n', '--typed a', "must be JSON, got '1,2,3'"],
   ['a;b\n9.007.199.254.740.993;x\n', '--typed a', 'cannot hold'],

@@ -142,7 +142,10 @@ describe('troupe import', () => {
 
   test.each([
     ['key,value\nann,1\nkey,value\n', 'line 3 repeats the header, and is left out'],
-    ['Exported:,May\n\nid,name\n1,Ann\n', 'line 1 counts as the header: if it is a title, give --header-line'],
+    [
+      'Exported:,May\n\nid,name\n1,Ann\n',
+      'line 1 counts as the header (Exported:,May): if it is data, name the columns with --columns; if it is a title, give --header-line',
+    ],
   ])('an import says where it has guessed the header (%#)', async (stdin, note) => {
     const terminal = Object.assign(new FakeTerminal(), { stdin })
     expect(await terminal.run('import queue jobs --dry-run')).toBe(0)
