@@ -62,7 +62,7 @@ const SUBJECTS = [
 const PARTS = {
   open: [
     { name: 'troupe', about: 'The `Troupe` object, with all its calls.', names: /^Troupe$/ },
-    { name: 'logging', about: 'Loggers and their events.', names: /^Log|StoredEvent/ },
+    { name: 'logging', about: 'Loggers and their events.', names: /^Log/ },
   ],
   queues: [
     {
@@ -208,7 +208,7 @@ const OPTIONS = {
  */
 export async function writePages(entries, out) {
   const app = await Application.bootstrapWithPlugins(/** @type {object} */ ({ ...OPTIONS, entryPoints: entries, out }))
-  // The main entry also passes on the types that only drivers need.
+  // The main entry also passes on the type of a driver, which belongs on the pages for drivers.
   const index = readFileSync(entries[0] ?? '', 'utf8').replace(/\{[^}]*\} from '\.\/driver\.ts'/, '')
   app.converter.on('resolveBegin', ({ project }) => divide(project, index), 1000)
   app.converter.on('resolveEnd', ({ project }) => hideWrongCalls(project), 1000)

@@ -18,9 +18,10 @@ const { exports } = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
 const entries = Object.values(exports).flatMap((target) =>
   typeof target === 'string' ? [] : [join(root, 'dist/entry', basename(target.types.default))],
 )
-const main = readFileSync(join(root, 'dist/entry/index.d.ts'), 'utf8').replace(/\{[^}]*\}/g, (names) =>
-  names.replace(/\s+/g, ' '),
-)
+const shared = ['index', 'driver']
+  .map((entry) => readFileSync(join(root, `dist/entry/${entry}.d.ts`), 'utf8'))
+  .join('\n')
+  .replace(/\{[^}]*\}/g, (names) => names.replace(/\s+/g, ' '))
 const changed = entries.filter((types) => !isAsCommitted(types))
 
 if (changed.length > 0 && !update) {
@@ -82,7 +83,7 @@ function isAsCommitted(types) {
     localBuild: update,
     printApiReportDiff: true,
     messageCallback: (message) => {
-      if (message.messageId === 'ae-forgotten-export' && isOfMain(message.text)) {
+      if (message.messageId === 'ae-forgotten-export' && isShared(message.text)) {
         message.logLevel = ExtractorLogLevel.None
       }
     },
@@ -91,10 +92,10 @@ function isAsCommitted(types) {
 }
 
 /**
- * Whether a symbol that is missing in an entry is exported by `troupe` itself, so that programs can import it there.
+ * Whether a symbol that is missing in an entry is exported by `troupe` or `troupe/driver`, so that programs can import it.
  * @param {string} complaint
  */
-function isOfMain(complaint) {
+function isShared(complaint) {
   const [, symbol] = /symbol "(\w+)"/.exec(complaint) ?? []
-  return new RegExp(`^export .*\\b${symbol}\\b`, 'm').test(main)
+  return new RegExp(`^export .*\\b${symbol}\\b`, 'm').test(shared)
 }

@@ -52,5 +52,8 @@ export const ACTORS: Pages = {
       ${CLOSE}`,
     prints: ['{ balance: 30 }'],
   },
-  'docs/reference/actors/actors.md': { end: CLOSE, prints: ['title: numbers', 'one', 'two', 'true welcome'] },
+  'docs/reference/actors/actors.md': {
+    end: CLOSE,
+    prints: ['title: numbers', 'one', 'two', 'true welcome', '1', '49', '1', '0'],
+  },
 }
