@@ -164,8 +164,8 @@ export const MESSAGES = [
   {
     name: 'send a snapshot without the pieces behind it',
     file: 'native/engine/cluster/snapshot/exchange.js',
-    find: 'header: snapshot.header, bytes: snapshot.bytes + length, content, read(offset, wanted) {',
-    replace: 'header: snapshot.header, bytes: snapshot.bytes, content, read(offset, wanted) {',
+    find: 'header: snapshot.header, bytes: snapshot.bytes + length, content, read(offset, wanted, into) {',
+    replace: 'header: snapshot.header, bytes: snapshot.bytes, content, read(offset, wanted, into) {',
     seeds: 200,
     options: ['--workload', 'queue'],
   },

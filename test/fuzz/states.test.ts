@@ -99,8 +99,7 @@ function runOnSources(): void {
   if (status !== 0) throw new Error(stdout + stderr)
 }
 
-test('each state that a simulation encodes decodes to itself', { tags: 'long' }, async () => {
-  if ((await source('base/binary/bytes')).ByteReader !== ByteReader) return runOnSources()
+async function checkStates(): Promise<void> {
   const [findings, seen] = [new Map<string, string>(), new Set<string>()]
   const checkOf = (encoder: string) => (state: string, back: string) => {
     seen.add(encoder)
@@ -119,4 +118,9 @@ test('each state that a simulation encodes decodes to itself', { tags: 'long' },
   expect([...findings.values()]).toEqual([])
   const needed = IS_CAMPAIGN ? [] : FORMATS.map(([, encoder]) => encoder)
   expect(needed.filter((encoder) => !seen.has(encoder))).toEqual([])
+}
+
+test('each state that a simulation encodes decodes to itself', { tags: 'long' }, async () => {
+  const isCompiled = (await source('base/binary/bytes')).ByteReader !== ByteReader
+  await (isCompiled ? runOnSources() : checkStates())
 })

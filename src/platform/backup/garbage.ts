@@ -4,16 +4,12 @@
  */
 
 import type { BackupSettings } from '../../api/runtime/backup-option.ts'
-import { lazy } from '../../base/lazy.ts'
 import { BufferReclaimer } from '../network/buffer-reclaimer.ts'
-import { garbageCollector } from '../system/garbage.ts'
+import { collector } from '../system/garbage.ts'
 import { PortChannel, type PortEnd } from '../thread/port-channel.ts'
 
 /** A node with this much memory has room for old garbage, so no full collection needs to delay its engine. */
 const ROOMY_BYTES = 2 ** 30
-
-/** A small backup needs no collection, and so leaves the flags of V8 alone. */
-const collector = lazy(garbageCollector)
 
 /** Returns a function that counts the bytes of a transfer, and collects garbage after each MiB. */
 function counter(isRoomy: boolean): (bytes: number) => void {

@@ -3,7 +3,7 @@
 import { setImmediate } from 'node:timers'
 import { getHeapStatistics } from 'node:v8'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { type Collection, garbageCollector } from '../system/garbage.ts'
+import { type Collection, collector, garbageCollector } from '../system/garbage.ts'
 
 const MEBIBYTE = 2 ** 20
 /**
@@ -22,6 +22,21 @@ const EXPECTED_BYTES = 4 * MEBIBYTE
  * in time, and would free the buffers of its sockets by full collections instead.
  */
 const RECEIVED_BYTES = 4 * MEBIBYTE
+
+/** After how many bytes of copies to collect the young generation. Each byte leaves about three in buffers. */
+const COPIED_BYTES = 2 * MEBIBYTE
+let copiedBytes = 0
+
+/**
+ * Counts a part of a copy that this thread has sent or received. Without young collections, V8 would start a full one
+ * after each 5 MB of a copy, and those take a third of the processor time.
+ */
+export function countCopy(bytes: number): void {
+  copiedBytes += bytes
+  if (copiedBytes < COPIED_BYTES) return
+  copiedBytes = 0
+  collector()('young')
+}
 
 /**
  * Frees the buffers that sockets and large payloads leave behind. A collection of the young generation takes about

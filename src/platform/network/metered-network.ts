@@ -6,6 +6,7 @@ import type { Clock } from '../../base/time.ts'
 import type { Network, PeerHandler } from '../../native/engine/host/port.ts'
 import { FRAME } from '../../native/format/wire/request.ts'
 import type { Family, Meters } from '../../telemetry/metric/meters.ts'
+import { countCopy } from './buffer-reclaimer.ts'
 
 /** The answer to a question for a peer's time begins with its type and the time of the question. */
 const ASKED_BYTES = 9
@@ -42,6 +43,7 @@ export class MeteredNetwork implements Network {
       frame: (from, frame) => {
         this.#receivedBytes.of(from).add(frame.length)
         this.#receivedFrames.of(from).add()
+        if (frame[0] === FRAME.part) countCopy(frame.length)
         if (frame[0] === FRAME.clockReply && frame.length >= ASKED_BYTES) this.#measure(from, frame)
         if (frame[0] === FRAME.echo && frame[1] === 0)
           this.#network.send(from, Uint8Array.of(FRAME.echo, 1, ...frame.subarray(2, 10)))
@@ -59,6 +61,7 @@ export class MeteredNetwork implements Network {
     if (isTaken) {
       this.#sentBytes.of(to).add(frame.length)
       this.#sentFrames.of(to).add()
+      if (frame[0] === FRAME.part) countCopy(frame.length)
     }
     return isTaken
   }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { BufferReclaimer } from '../../../../src/platform/network/buffer-reclaimer.ts'
+import { BufferReclaimer, countCopy } from '../../../../src/platform/network/buffer-reclaimer.ts'
 
 const MEBIBYTE = 1024 * 1024
 
@@ -53,6 +53,10 @@ test('large frames cause collections only soon after a piece of a large payload'
   expect(await pass()).toBe(0)
   reclaimer.expectPieces()
   expect(await pass()).toBe(4)
+})
+
+test('the buffers of a copy are freed as soon as they take a few MiB', async () => {
+  expect(await mostBytes(countCopy)).toBeLessThan(8 * MEBIBYTE)
 })
 
 test('the buffers into which sockets read are freed as soon as they take a few MiB', async () => {

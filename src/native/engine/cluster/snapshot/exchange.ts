@@ -6,6 +6,7 @@ import { hashNumber, hashText } from '../../../../base/binary/hash.ts'
 import { binarySearch } from '../../../../base/collection/lists.ts'
 import { isTroupeError, type TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
+import { lazy } from '../../../../base/lazy.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { FRAME } from '../../../format/wire/request.ts'
 import { lacksRoom } from '../../host/disk-error.ts'
@@ -34,7 +35,7 @@ export interface SnapshotExchangePorts {
   /** Whether the node may be the group's leader in this term. */
   mayLead(group: GroupId, node: NodeId, term: Term): boolean
   sendFrame(to: NodeId, frame: Uint8Array): boolean
-  /** Sends a chunk as fast as the link allows. */
+  /** Sends a copy of a chunk, as fast as the link allows. */
   sendCopy(to: NodeId, group: GroupId, frame: Uint8Array): boolean
   /** The chunks that still wait for the link. Undefined for a version before 0.5.0, to which they leave at once. */
   copiesTo(node: NodeId): { holds(group: GroupId): boolean } | undefined
@@ -108,6 +109,9 @@ export class SnapshotExchange {
   readonly #receiving = new Map<GroupId, Receiving>()
   /** The groups whose received snapshot the disk still writes. A leader that sends it again meanwhile is ignored. */
   readonly #finishing = new Set<GroupId>()
+  /** The memory of each chunk and its frame. New buffers would cause full garbage collections. */
+  readonly #chunk = lazy(() => new Uint8Array(CHUNK_BYTES))
+  readonly #frame = new ByteWriter()
 
   constructor(ports: SnapshotExchangePorts) {
     this.#ports = ports
@@ -223,13 +227,13 @@ export class SnapshotExchange {
   #sendChunk({ snapshot, group, term, to }: Sending, offset: number): number {
     const { position, chain, configuration } = snapshot.header
     const length = Math.min(CHUNK_BYTES, snapshot.bytes - offset)
-    const bytes = this.#readable(group, () => snapshot.read(offset, length))
+    const bytes = this.#readable(group, () => snapshot.read(offset, length, this.#chunk()))
     if (bytes === undefined) return 0
-    const writer = new ByteWriter(bytes.length + configuration.length + 128)
+    const writer = this.#frame
     writer.u8(FRAME.snapshot)
     const { bytes: total, content } = snapshot
     writeSnapshotChunk(writer, { group, term, position, chain, configuration, total, content, offset, bytes })
-    return this.#ports.sendCopy(to, group, writer.take()) ? bytes.length : 0
+    return this.#ports.sendCopy(to, group, writer.lend()) ? bytes.length : 0
   }
 
   #confirmed(from: NodeId, reply: ReturnType<typeof readSnapshotReply>): void {
@@ -278,7 +282,7 @@ export class SnapshotExchange {
     receiving.term = chunk.term
     if (chunk.offset === receiving.received) {
       this.#check(chunk.group, () => receiving.check.push(chunk.bytes))
-      receiving.writer.write(chunk.bytes.slice())
+      receiving.writer.write(chunk.bytes)
       receiving.received += chunk.bytes.length
     }
     if (receiving.received < chunk.total) {
@@ -395,8 +399,8 @@ export function withPieces(snapshot: StoredSnapshot, machine: GroupMachine): Sna
     header: snapshot.header,
     bytes: snapshot.bytes + length,
     content,
-    read(offset, wanted) {
-      if (offset < snapshot.bytes) return snapshot.read(offset, Math.min(wanted, snapshot.bytes - offset))
+    read(offset, wanted, into) {
+      if (offset < snapshot.bytes) return snapshot.read(offset, Math.min(wanted, snapshot.bytes - offset), into)
       const within = offset - snapshot.bytes
       if (within >= length) return new Uint8Array(0)
       const { at, frame } = frameAt(within)

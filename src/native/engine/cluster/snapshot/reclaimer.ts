@@ -36,6 +36,8 @@ const DRAINING = 1 / 16
 const USUAL_LOG = 32
 /** For how long such a log stays after the load has ended, unless data was deleted. */
 const CALM_MS: Millis = 30_000
+/** The longest time for which a sweep without urgency waits for members that copy or are away. */
+const INCOMPLETE_MS: Millis = 300_000
 /** The longest time for which a node that starts leaves its cold files untidy, to catch up sooner. */
 const START_MS: Millis = 30_000
 /** The pause after a sweep that has not helped. It doubles with each further one. */
@@ -67,8 +69,12 @@ export class Reclaimer {
     this.#baseBytes = baseBytes
   }
 
-  /** Begins a sweep if it is worth its cost. */
-  review(holdings: readonly Holding[], use: DiskUse, isStarting = false): void {
+  /**
+   * Begins a sweep if it is worth its cost.
+   *
+   * @param isComplete whether all members are connected, and have copied and loaded their data
+   */
+  review(holdings: readonly Holding[], use: DiskUse, isStarting = false, isComplete = true): void {
     const at = this.#clock.now()
     const { liveBytes } = use
     if (this.#later === undefined || at - this.#later.at >= PERIOD_MS) {
@@ -82,7 +88,7 @@ export class Reclaimer {
         isStarting && at < this.#startEnds && use.spareBytes > (blocks.storedBytes + blocks.unusedBytes) / 4
     if (holdings.some(({ isSaving }) => isSaving)) return
     if (blocks?.isHurried === false) this.#freeBlocks(blocks, holdings, use)
-    if (!this.isUrgent(use) && !this.#isDue(use, at)) {
+    if (!this.isUrgent(use) && !this.#isDue(use, at, isComplete)) {
       this.#last = undefined
       return
     }
@@ -95,7 +101,7 @@ export class Reclaimer {
   }
 
   /** A log of the usual size that has only overwritten data stays a little longer: the next burst would need its files. */
-  #isDue(use: DiskUse, now: Millis): boolean {
+  #isDue(use: DiskUse, now: Millis, isComplete: boolean): boolean {
     const waste = this.#log.usedBytes + use.savedBytes - use.liveBytes
     if (!this.#isWasteful(waste, use)) {
       if (this.#last === undefined) return false
@@ -104,6 +110,8 @@ export class Reclaimer {
       return false
     }
     this.#wastefulSince ??= now
+    // A node that copies would write all that it has again, for each quarter that comes as a log.
+    if (!isComplete && now - this.#wastefulSince < INCOMPLETE_MS) return false
     const hasShrunk = Math.max(this.#mostLiveBytes - use.liveBytes, use.shrunkBytes) > this.#baseBytes / 2
     return hasShrunk || waste > USUAL_LOG * this.#baseBytes || now - this.#wastefulSince >= CALM_MS
   }

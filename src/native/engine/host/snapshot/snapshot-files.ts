@@ -189,7 +189,10 @@ export class SnapshotFiles implements SnapshotStore {
       digest: file.digest,
       bytes,
       local: { ...file, adopt },
-      read: (offset, length) => whole.read(offset, new Uint8Array(Math.max(0, Math.min(length, bytes - offset)))),
+      read(offset, length, into) {
+        const most = Math.max(0, Math.min(length, bytes - offset))
+        return whole.read(offset, into?.subarray(0, most) ?? new Uint8Array(most))
+      },
       close() {
         file.close()
         whole.close()

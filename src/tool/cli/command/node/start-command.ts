@@ -14,6 +14,7 @@ import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
 import { ProcessLog } from '../../../../platform/log/process-log.ts'
 import { checkEnvironment, readSettings } from '../../../../platform/settings.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
+import { RUNTIME } from '../../../../platform/system/runtime.ts'
 import { STOP_NOTICE_MS } from '../../../../platform/system/stop.ts'
 import { startTelemetry } from '../../../../platform/telemetry/telemetry.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
@@ -81,7 +82,7 @@ Exit code 74 means that the disk failed or its data is damaged, 70 a bug in Trou
 }
 
 async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
-  setFlagsFromString(HEAP_GROWTH)
+  if (RUNTIME !== 'Bun') setFlagsFromString(HEAP_GROWTH)
   // Ignore TROUPE_CONNECT and TROUPE_ENGINE, which are for other commands in the same shell.
   const environment = { ...terminal.environment, TROUPE_CONNECT: undefined, TROUPE_ENGINE: undefined }
   const settings = readSettings(optionsOf(line, environment), environment)

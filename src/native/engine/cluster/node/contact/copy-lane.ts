@@ -5,7 +5,7 @@
 
 import { ByteReader, ByteWriter, malformed } from '../../../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../../../base/identity.ts'
-import type { Clock } from '../../../../../base/time.ts'
+import type { Clock, Millis } from '../../../../../base/time.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import { CopyWindow } from './copy-window.ts'
 
@@ -18,6 +18,8 @@ const QUANTUM_BYTES = 256 * 1024
 const CROWDED_BYTES = 8 * 2 ** 20
 /** The most bytes that wait, and the longest frame. */
 const LIMIT_BYTES = 64 * 2 ** 20
+/** For how long a lane keeps its spare buffers after the last frame has left. */
+const SPARE_MS: Millis = 2000
 const NOTHING = new Uint8Array(0)
 
 export class CopySender {
@@ -29,6 +31,9 @@ export class CopySender {
   readonly #waiting = new Map<CopyStream, Uint8Array[]>()
   #waitingBytes = 0
   #quantumBytes = 0
+  /** The buffers of frames that have left. They have waited for so long that only a full garbage collection would free them. */
+  readonly #spare: ArrayBufferLike[] = []
+  #sparedAt: Millis = 0
 
   /**
    * A sender for which nothing waits.
@@ -56,10 +61,18 @@ export class CopySender {
     const rest = this.#waiting.size === 0 ? this.#sendParts(frame) : frame
     if (rest.length === 0) return true
     const frames = this.#waiting.get(stream) ?? []
-    frames.push(new Uint8Array(rest))
+    frames.push(this.#copyOf(rest))
     this.#waiting.set(stream, frames)
     this.#waitingBytes += rest.length
     return true
+  }
+
+  #copyOf(bytes: Uint8Array): Uint8Array {
+    const spare = this.#spare.pop()
+    const fits = spare !== undefined && bytes.length <= spare.byteLength && bytes.length > spare.byteLength / 2
+    const copy = fits ? new Uint8Array(spare, 0, bytes.length) : new Uint8Array(bytes.length)
+    copy.set(bytes)
+    return copy
   }
 
   confirmed(frame: Uint8Array): void {
@@ -68,6 +81,7 @@ export class CopySender {
 
   /** Sends the waiting frames for which there is room. */
   advance(): void {
+    if (this.#spare.length > 0 && this.#clock.now() - this.#sparedAt > SPARE_MS) this.#spare.length = 0
     if (this.#waiting.size === 0) return
     // A stream that goes to the end of the map comes up again in this loop.
     for (const [stream, frames] of this.#waiting) {
@@ -87,6 +101,8 @@ export class CopySender {
       frames[0] = rest
       if (rest.length > 0) return false
       frames.shift()
+      this.#spare.push(frame.buffer)
+      this.#sparedAt = this.#clock.now()
       if (this.#quantumBytes >= QUANTUM_BYTES) break
     }
     return true

@@ -18,6 +18,8 @@ interface DiskParts {
   readonly snapshotter: Snapshotter
   /** The stores of the node that belong to no group. */
   readonly stores: readonly Holding[]
+  /** Whether all members are connected, and have copied and loaded their data. */
+  isComplete(): boolean
 }
 
 /** The room for writes that are under way when the disk becomes full, as a part of the reserve's base. */
@@ -162,7 +164,7 @@ export class DiskBudget {
     this.#hold(use.neededBytes)
     // Only a write shows that an exhausted disk has room again, and the reserve has just tried one.
     if (this.#context.isDiskFull) this.#measure(holdings)
-    this.#own?.reclaimer.review(holdings, use, !this.#parts.readiness.hasCaughtUp())
+    this.#own?.reclaimer.review(holdings, use, !this.#parts.readiness.hasCaughtUp(), this.#parts.isComplete())
   }
 
   #holdings(): readonly Holding[] {

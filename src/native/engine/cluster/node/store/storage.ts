@@ -60,7 +60,7 @@ export class NodeStorage implements NodePart {
       compaction,
     )
     const stores = [this.eventualLog, this.registerLog]
-    this.budget = new DiskBudget(context, { ...parts, snapshotter: this.snapshotter, stores })
+    this.budget = new DiskBudget(context, { ...parts, snapshotter: this.snapshotter, stores, isComplete })
     this.disk = new FullDisks(context, { ...parts, budget: this.budget })
     this.exchange = new SnapshotExchange({
       guard: ports.guard,

@@ -112,7 +112,7 @@ class Transfer {
     const damaged = (): void => {
       this.damaged++
     }
-    const sendCopy = (to: NodeId, _: GroupId, frame: Uint8Array): boolean => sendFrame(to, frame)
+    const sendCopy = (to: NodeId, _: GroupId, frame: Uint8Array): boolean => sendFrame(to, frame.slice())
     const link = { sendFrame, sendCopy, copiesTo: () => undefined }
     const ports = { ...link, store, machine: () => machine, mayLead, submit, damaged, guard }
     this.#exchanges.set(

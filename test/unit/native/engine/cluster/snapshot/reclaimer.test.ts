@@ -24,6 +24,7 @@ function firstTidying({
   spareBytes = 1e9,
   startsFor = 0,
   burstAt = -1,
+  copiesFor = 0,
 }): number {
   let second = 0
   const now = () => 1000 * second
@@ -31,14 +32,25 @@ function firstTidying({
   const log = { loggedBytes: 0, stagedBytes: 0, usedBytes, isBlocked: false, claim: () => true, shrink: tidy }
   const blocks = { storedBytes: 8 * unusedBytes, unusedBytes, closeGaps: tidy }
   const reclaimer = new Reclaimer({ now, wallTime: now }, log, 1000, blocks)
-  for (; second < 100 && tidy.mock.calls.length === 0; second++) {
+  for (; second < 400 && tidy.mock.calls.length === 0; second++) {
     if (second === burstAt) log.loggedBytes += usedBytes
     const dataBytes = 100 + (second === 0 ? deletedBytes : 0)
     const holdings = [{ dataBytes, saved: { bytes: 0, dataBytes: 0 }, isSaving: false, isWell: true, save() {} }]
-    reclaimer.review(holdings, { ...footprintOf(holdings), roomBytes: 1e9, spareBytes }, second < startsFor)
+    reclaimer.review(
+      holdings,
+      { ...footprintOf(holdings), roomBytes: 1e9, spareBytes },
+      second < startsFor,
+      second >= copiesFor,
+    )
   }
   return second - 1
 }
+
+test('a sweep waits for a member that copies, but not for ever, and not on a full disk', () => {
+  expect(firstTidying({ usedBytes: 40_000, copiesFor: 60 })).toBe(60)
+  expect(firstTidying({ usedBytes: 40_000, copiesFor: 1000 })).toBe(305)
+  expect(firstTidying({ usedBytes: 20_000, spareBytes: 1000, copiesFor: 60 })).toBe(0)
+})
 
 test('a node keeps a log of overwritten data through a short pause, but no deleted data, and nothing on a full disk', () => {
   expect(firstTidying({ usedBytes: 20_000 })).toBe(35)

@@ -85,3 +85,22 @@ test('frames arrive whole and in the order of their stream, and streams take tur
   )
   expect(sender.holds(1 as GroupId)).toBe(false)
 })
+
+test('a frame that waits in the buffer of an earlier, longer one arrives with only its own bytes', () => {
+  const [parts, confirmations]: [Uint8Array[], Uint8Array[]] = [[], []]
+  const sender = new CopySender((frame) => parts.push(frame.slice()) > 0, new EventQueue(), LEAST_BYTES)
+  const receiver = new CopyReceiver((frame) => confirmations.push(frame) > 0)
+  const lengthOf = (name: number): number => 300_000 - 5000 * name
+  const arrived: number[][] = []
+  const send = (name: number) => sender.send(1 as GroupId, new Uint8Array(lengthOf(name)).fill(name))
+  for (let name = 0; name < 20; name++) send(name)
+  while (parts.length > 0) {
+    const part = parts.shift() ?? new Uint8Array(0)
+    const whole = receiver.take(part)
+    if (whole !== undefined) arrived.push([whole.length, whole[0] ?? -1, whole.at(-1) ?? -1])
+    if (whole !== undefined && arrived.length <= 20) send(19 + arrived.length)
+    for (const confirmation of confirmations.splice(0)) sender.confirmed(confirmation)
+    sender.advance()
+  }
+  expect(arrived).toEqual(Array.from({ length: 40 }, (_, name) => [lengthOf(name), name, name]))
+})
