@@ -1,7 +1,7 @@
 /** The errors and warnings that every driver gives in the same words. */
 
 import { badArgument, invalidArgument } from '../base/argument.ts'
-import { type ErrorCode, TroupeError } from '../base/error.ts'
+import { TroupeError } from '../base/error.ts'
 import { CHILD_RESULT_LIMIT_BYTES, LOCK_SHARES, PAYLOAD_LIMIT_BYTES } from '../base/limit.ts'
 import type { InspectedMessage, OutgoingMessage } from './contract.ts'
 import type { Fence, Revision } from './facet/call.ts'
@@ -231,7 +231,7 @@ export function cannotFind(driver: string): TroupeError {
 }
 
 /** The error of a call that a cluster with older nodes cannot do. */
-export function tooOld(what: string, version: string, code: ErrorCode = 'UNSUPPORTED'): TroupeError {
+export function tooOld(what: string, version: string): TroupeError {
   const rule = `a cluster ${what} only once all nodes run version ${version} or later`
-  return new TroupeError(code, `${rule}: upgrade them, and start those that are down`)
+  return new TroupeError('UNSUPPORTED', `${rule}: upgrade them, and start those that are down`)
 }

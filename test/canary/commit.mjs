@@ -64,7 +64,7 @@ export const COMMIT = [
   {
     name: 'send the keyed messages of a commit through the outbox',
     file: 'native/client/queue/effects.js',
-    find: 'const isHeld = order !== undefined && this.#ports.router.sessions.level >= LEVEL_0_4;',
+    find: 'const isHeld = order !== undefined;',
     replace: 'const isHeld = false;',
     seeds: 10,
     options: TURNS,

@@ -412,9 +412,9 @@ export const MESSAGES = [
   },
   {
     name: 'let a group pass over records that the retention has deleted',
-    file: 'native/client/topic/partition.js',
-    find: 'seen: this.#seen, hearsOfSkips: true, });',
-    replace: 'seen: this.#seen, hearsOfSkips: false, });',
+    file: 'native/engine/cluster/leader/subscriptions.js',
+    find: 'const dropped = topics.dropped(topic, partition, this.#offset);',
+    replace: 'const dropped = undefined;',
     seeds: 12,
     options: ['--workload', 'removal'],
   },

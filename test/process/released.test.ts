@@ -164,6 +164,19 @@ test.each(RELEASES)(
   },
 )
 
+test.each(named(FIRST, FOURTH))(
+  'with manual activation, three nodes of version %s rise only to level 6',
+  async (_, release) => {
+    unpack(release, 'three')
+    const join = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
+    const options = { cluster: 'kept', join, activation: 'manual' }
+    const nodes = join.map((listen, at) => started(release, { ...options, listen, dataDir: `${directory}/n${at + 1}` }))
+    const troupe = (await Promise.all(nodes))[0] as Troupe
+    expect(await expectAll(troupe, release)).toBe(450)
+    expect(await troupe.cluster.status()).toMatchObject({ level: 6 })
+  },
+)
+
 test.each(RELEASES.slice(2))('a backup of version %s is restored with all its data', async (_, release) => {
   unpack(release, 'backup')
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`

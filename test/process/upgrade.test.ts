@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../src/base/random.ts'
-import { LEVEL, LEVEL_0_2, LEVEL_0_6 } from '../../src/native/format/command/level.ts'
+import { LEVEL, LEVEL_0_6 } from '../../src/native/format/command/level.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'
 import { BULKY, SLACK_MS } from '../adapter/conform.ts'
@@ -104,9 +104,7 @@ test(
       await restart(upgraded, 'this')
       // Each node leads shards, so both versions execute the cases as leaders and as followers.
       const { cluster: leaders } = await cluster.client()
-      // 0.1.0 spreads its leaders by itself, and knows no transfer.
-      const shards = ((await cluster.healthy()).level ?? 1) >= LEVEL_0_2 ? [0, 1, 2] : []
-      for (const shard of shards) await leaders.transferLeadership({ shard, to: `n${shard + 1}` })
+      for (const shard of [0, 1, 2]) await leaders.transferLeadership({ shard, to: `n${shard + 1}` })
       await until(async () => new Set((await cluster.healthy()).groups.map(({ leader }) => leader)).size === 3)
       const before = (await cluster.healthy()).groups
       const broken = await brokenOf(cases, connect, CASES_AT_ONCE)

@@ -109,7 +109,6 @@ test('a write for the leader that the shard would refuse for its session waits f
 
 test.each([
   { what: 'a single node', options: { nodes: 1 }, definition: values },
-  { what: 'a cluster that is being upgraded', options: { level: 1 }, definition: values },
   { what: 'a map with ranges', options: {}, definition: defineMap<number>('ranged', { sharding: 'range' }) },
 ])('$what commits a write for the leader, says so in the receipt, and still tells no revision', async (given) => {
   const { scene, troupe } = await begin(given.options)

@@ -2,7 +2,6 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { defineMap, defineQueue, type ReceivedMessage, type TroupeError } from '../../src/entry/index.ts'
 import { StartReports } from '../../src/native/client/queue/start-reports.ts'
 import { Link } from '../../src/native/client/route/link.ts'
-import { Router } from '../../src/native/client/route/router.ts'
 import { Scene } from './scene.ts'
 
 /** Sends so many messages to a cluster of three nodes, and receives all of them. */
@@ -154,20 +153,4 @@ test('a set of a bundle that waits for a transaction takes effect once, and in t
   expect(seen.sort((a, b) => a - b)).toEqual([...calls.keys()])
   for (const [at, { revision }] of written.entries())
     expect(revision).toBeGreaterThan(written[at - keys.length]?.revision ?? 0n)
-})
-
-test('no write overtakes a bundle that reaches a leader who has not heard of its level', async () => {
-  const scene = await Scene.begin({ level: 3 })
-  onTestFinished(() => scene.close())
-  const { topology } = Router.prototype as { topology: (this: Router, ...call: Parameters<Router['topology']>) => void }
-  const spy = vi.spyOn(Router.prototype, 'topology').mockImplementation(function (this: Router, link, told) {
-    topology.call(this, link, told)
-    link.takesBundles = true
-  })
-  onTestFinished(() => spy.mockRestore())
-  const map = scene.application().troupe.map(defineMap<number>('m'))
-  await scene.settled(map.set('a', 0))
-  await scene.pass(100)
-  await scene.settled(Promise.all([map.set('a', 1), map.set('a', 2), map.set('a', 3, { timeout: 900 })]))
-  expect((await scene.settled(map.get('a')))?.value).toBe(3)
 })

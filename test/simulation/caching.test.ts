@@ -105,16 +105,3 @@ test.each(KINDS)('a %s map with a limit keeps a key that another program reads f
   }
   expect(await scene.settled(keysOf(one.map(pages)))).toContain('t/hot')
 })
-
-test('a cluster of version 0.3.0 serves `remember`, limits of maps and rate limits as before', async () => {
-  const { scene, one, sleep } = await begin({ level: 4 })
-  const map = one.map(defineMap<string>('pages', { cache: true, limit: { keys: 2, bytes: 1000 } }))
-  for (const key of 'aaabbbccc') {
-    expect(await scene.settled(map.remember(key, () => key))).toBe(key)
-    await scene.settled(sleep(100))
-  }
-  expect(await scene.settled(keysOf(map))).toEqual(['b', 'c'])
-  const limiter = one.rateLimit('api', { limit: 2, per: DAY })
-  const verdicts = await scene.settled(Promise.all([1, 2, 3].map(() => limiter.take('ann'))))
-  expect(verdicts.map(({ allowed, remaining }) => `${allowed} ${remaining}`)).toEqual(['true 1', 'true 0', 'false 0'])
-})

@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import type { Millis } from '../../src/base/time.ts'
 import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/entry/index.ts'
-import { LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { EPOCH } from '../../src/testing/simulation/world/event-queue.ts'
 import { simulateWorkload } from '../workload/runner/simulate-workload.ts'
 import { Scene } from './scene.ts'
@@ -134,24 +133,21 @@ describe('one wrong clock of three', () => {
     scene.close()
   })
 
-  test.each([{}, { level: LEVEL_0_3 }])(
-    'a leader whose clock stays a day ahead moves no deadline: %o',
-    async (options) => {
-      const scene = await Scene.begin(options)
-      const deadlines = new Deadlines(scene)
-      await deadlines.set(12 * MINUTE)
-      const { leader } = scene
-      scene.cluster.stepClock(leader, DAY)
-      const { troupe } = scene.application()
-      for (let minute = 0; minute < 11; minute++) {
-        await scene.settled(troupe.queue(defineQueue<number>('busy')).send(minute))
-        await scene.pass(MINUTE)
-      }
-      expect(scene.leader).toBe(leader)
-      await deadlines.expectOnTime(3000)
-      scene.close()
-    },
-  )
+  test('a leader whose clock stays a day ahead moves no deadline', async () => {
+    const scene = await Scene.begin()
+    const deadlines = new Deadlines(scene)
+    await deadlines.set(12 * MINUTE)
+    const { leader } = scene
+    scene.cluster.stepClock(leader, DAY)
+    const { troupe } = scene.application()
+    for (let minute = 0; minute < 11; minute++) {
+      await scene.settled(troupe.queue(defineQueue<number>('busy')).send(minute))
+      await scene.pass(MINUTE)
+    }
+    expect(scene.leader).toBe(leader)
+    await deadlines.expectOnTime(3000)
+    scene.close()
+  })
 
   test.each([DAY, -DAY])(
     'a node whose clock is %d ms off keeps the time of eventually consistent keys',

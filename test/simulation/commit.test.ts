@@ -397,16 +397,6 @@ test('a transaction that only reads writes no log entry', async () => {
   expect(before).not.toContain(undefined)
 })
 
-test('a cluster with an older node refuses a transaction over two shards, and says what to do', async () => {
-  const scene = await begin({ level: 3 })
-  const { driver } = operator(scene)
-  await expect(scene.settled(driver.transactions.commit(A, [setting(A, 1), setting(B, 1)], {}))).rejects.toMatchObject({
-    code: 'VERSION_SKEW',
-    message: expect.stringContaining('upgrade'),
-  })
-  expect(await scene.settled(get(driver, A))).toBeUndefined()
-})
-
 test('every read sees the same total while leaders die and ranges split and merge', { tags: 'long' }, async () => {
   const scene = await begin({ logBytes: 64 * 1024 })
   const { driver } = operator(scene)

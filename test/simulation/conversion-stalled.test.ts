@@ -175,19 +175,6 @@ test('a change of the kind waits for a member that is down, and bars nothing mea
   expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'm', kind: 'strong', keys: 1 }])
 })
 
-test('a cluster of level 4, which has no tokens, changes the kind of a map as before', { tags: 'long' }, async () => {
-  const scene = await Scene.begin({ nodes: 1, level: 4 })
-  onTestFinished(() => scene.close())
-  const { troupe } = scene.application()
-  const [from, to] = ['eventual', 'paxos'].map((kind) => defineMap<number>('m', KINDS[kind] as MapOptions)) as [
-    Map,
-    Map,
-  ]
-  await scene.settled(troupe.map(from).set('a', 1))
-  await scene.settled(troupe.cluster.convert(from, to, STOPPED))
-  expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'm', kind: 'paxos', keys: 1 }])
-})
-
 test.each(PAIRS.filter((kinds) => !kinds.some((kind) => kind === 'paxos')))(
   'a stalled conversion from %s to %s keeps the expiry of each key',
   { tags: 'long' },
@@ -211,14 +198,3 @@ test.each(PAIRS.filter((kinds) => !kinds.some((kind) => kind === 'paxos')))(
     })
   },
 )
-
-test('a cluster of level 4, whose reads tell no time, converts keys that expire', { tags: 'long' }, async () => {
-  const scene = await Scene.begin({ nodes: 1, level: 4 })
-  onTestFinished(() => scene.close())
-  const { troupe } = scene.application()
-  const [hash, eventual] = [defineMap<number>('m'), defineMap<number>('m', KINDS.eventual as MapOptions)]
-  await scene.settled(troupe.map(hash).set('a', 1, { ttl: 60_000 }))
-  await scene.settled(troupe.cluster.convert(hash, eventual, STOPPED))
-  await scene.settled(troupe.cluster.convert(eventual, hash, STOPPED))
-  expect((await scene.settled(troupe.map(hash).get('a')))?.ttl).toBeGreaterThan(55_000)
-})

@@ -68,14 +68,6 @@ describe('expiry in eventually consistent maps on three nodes', () => {
     await scene.settled(Promise.all(writes))
     expect(await scene.settled(map.get('ann'))).toMatchObject({ value: 'two', ttl: expect.closeTo(30_000, -3) })
   })
-
-  test('a cluster with nodes of version 0.2.0 refuses a `ttl` for an eventually consistent key', async () => {
-    scene = await Scene.begin({ level: 3 })
-    const map = at('n1').map(online)
-    const refusal = { code: 'UNSUPPORTED', message: expect.stringContaining('upgrade all nodes') }
-    await expect(scene.settled(map.set('ann', 'here', { ttl: 1000 }))).rejects.toMatchObject(refusal)
-    expect(await scene.settled(map.get('ann'))).toBeUndefined()
-  })
 })
 
 describe('watches and `clear` of eventually consistent maps on three nodes', () => {

@@ -187,18 +187,6 @@ test('another program computes a remembered value if the first one dies', async 
   expect(await scene.settled(waiting)).toBe('second')
 })
 
-test('a cluster of version 0.2.0 refuses the new calls with a remedy, and serves the others', async () => {
-  const scene = await begin({ level: 3 })
-  const map = mapOf(scene)
-  for (const call of [() => map.set('a', 1, { ttl: 1000 }), () => map.increment('a'), () => map.getAndDelete('a')])
-    await expect(scene.settled(call())).rejects.toMatchObject({
-      code: 'UNSUPPORTED',
-      message: expect.stringMatching(/upgrade/),
-    })
-  await scene.settled(map.update('a', () => 1))
-  expect([(await scene.settled(map.get('a')))?.value, await scene.settled(keysOf(map))]).toEqual([1, ['a']])
-})
-
 test('a node that needs seconds to catch up, and then leads, lets keys expire on time', { tags: 'long' }, async () => {
   const scene = await begin({ shards: 1, delayMs: 100, logBytes: 256 * 2 ** 20 })
   const [map, first] = [mapOf(scene), scene.leader]

@@ -69,17 +69,6 @@ test('a node that stops in order hands all shards to the same node, which keeps 
   expect([shares(), leaders()]).toEqual([[6], after])
 })
 
-test('the leaders of an existing cluster gather after its upgrade', async () => {
-  scene = await Scene.begin({ shards: 6, level: 4 })
-  expect(shares()).toEqual([2, 2, 2])
-  for (const node of scene.cluster.nodes) {
-    scene.cluster.install(node, 5)
-    await scene.restart(node, 1000)
-  }
-  await scene.pass(20_000)
-  expect(shares()).toEqual([6])
-})
-
 test('an operator moves all shards to a chosen node, and the former leader gets none back', async () => {
   scene = await Scene.begin({ shards: 6 })
   const [hub, , to] = roles()

@@ -5,9 +5,9 @@ import { Link } from '../../src/native/client/route/link.ts'
 import { Router } from '../../src/native/client/route/router.ts'
 import { refusal } from '../../src/native/engine/cluster/stream/refusal.ts'
 import { STATUS } from '../../src/native/format/command/command.ts'
-import { LEVEL, LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { OPERATION, REPLY } from '../../src/native/format/wire/request.ts'
 import { Scene } from './scene.ts'
+import { serializeWrites } from './serial-writes.ts'
 
 const events = defineMap<number | string>('events', { sharding: 'range' })
 let scene: Scene
@@ -19,8 +19,8 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-async function begin({ hasRanges = true, level = LEVEL } = {}): Promise<void> {
-  scene = await Scene.begin({ delayMs: 2, level })
+async function begin({ hasRanges = true } = {}): Promise<void> {
+  scene = await Scene.begin({ delayMs: 2 })
   ;({ troupe } = scene.application())
   map = troupe.map(events)
   if (hasRanges) await scene.settled(map.set('a', 0))
@@ -93,8 +93,8 @@ test('a write among waiting sets keeps its condition, its kind and its ack', asy
 })
 
 test('a write that has waited for most of its time ends with TIMEOUT, and not with an unknown outcome', async () => {
-  // At this level, each write waits for the end of the one before.
-  await begin({ level: LEVEL_0_3 })
+  await begin()
+  serializeWrites()
   expect(await load(500, () => map.delete('z', { timeout: 200 }))).toEqual(['ok', 'TIMEOUT'])
 })
 

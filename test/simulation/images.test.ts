@@ -8,7 +8,6 @@ import { BALANCE_LIMITS } from '../../src/native/engine/cluster/member/balancer.
 import { examineDirectory, giveUpDamage } from '../../src/native/engine/cluster/rescue/repair-directory.ts'
 import { withParity } from '../../src/native/engine/host/snapshot/parity.ts'
 import { damagedBlock } from '../../src/native/engine/records/cold-store.ts'
-import { LEVEL, LEVEL_0_2 } from '../../src/native/format/command/level.ts'
 import type { VirtualDisk } from '../../src/testing/simulation/world/disk.ts'
 import { catchUp } from '../workload/runner/catch-up.ts'
 import { Scene, type SceneOptions } from './scene.ts'
@@ -484,23 +483,4 @@ test('a node that an operator has made a cluster of its own starts from its cold
   await start(node)
   await expectData([node])
   expect(scene.cluster.coverage.counts()['image-loaded']).toBeGreaterThan(0)
-})
-
-test('snapshots have all values until the last node is upgraded, so that a node can go back without its cold files', async () => {
-  await beginWarm({ nodes: 3, level: LEVEL_0_2 })
-  const { cluster } = scene
-  const [first, ...others] = cluster.nodes as [NodeId, NodeId, NodeId]
-  const upgrade = async (node: NodeId): Promise<void> => {
-    await stop(node, (disk) => {
-      for (const name of disk.list()) if (name.startsWith('blocks-')) disk.remove(name)
-    })
-    cluster.install(node, LEVEL)
-    await start(node)
-    await renew()
-  }
-  for (const node of [first, first]) await upgrade(node)
-  expect(bytesOf(first, 'snapshot-1-')).toBeGreaterThan(KEYS * 1000)
-  for (const node of others) await upgrade(node)
-  for (const node of cluster.nodes) expectImage(node)
-  await expectData()
 })

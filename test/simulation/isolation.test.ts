@@ -177,14 +177,6 @@ describe('a scanned range', () => {
     })
     await expect(scene.settled(overtaken)).rejects.toMatchObject({ code: 'TOO_LARGE' })
   })
-
-  test('a cluster with older nodes refuses the scan, and says what to do', async () => {
-    const [troupe] = await begin({ level: 4 })
-    await expect(scene.settled(troupe.transaction((t) => t.scan(totals)))).rejects.toMatchObject({
-      code: 'VERSION_SKEW',
-      message: expect.stringContaining('0.4.0 or later: upgrade'),
-    })
-  })
 })
 
 describe.each(KINDS.filter(([kind]) => kind !== 'a map with a placement'))('a busy range of %s', (kind, options) => {

@@ -56,22 +56,6 @@ test('each message has one entry in the history, although every node restarts fr
   scene.close()
 })
 
-test('a cluster with older nodes gets no notice queue, and `onFailure` works as before', () =>
-  perform(
-    async (stage) => {
-      const troupe = await stage.program()
-      const queue = troupe.queue(defineQueue('jobs', { maxAttempts: 1 }))
-      const told: string[] = []
-      queue.onDeadLetter(() => void told.push('hook'))
-      queue.work(() => Promise.reject(new Error('no ink')), { onFailure: ({ message }) => told.push(message) })
-      await queue.send(1)
-      await until(stage, () => told.length > 0)
-      expect(told).toEqual(['no ink'])
-      expect(await troupe.cluster.queues()).toEqual([{ name: 'jobs' }])
-    },
-    { level: 3 },
-  ))
-
 test('a backup has the history and the waiting notices, and a paused restoration still calls the hook', async () => {
   const scene = await Scene.begin({ shards: SHARDS })
   const queue = scene.application().troupe.queue(defineQueue('jobs', { history: true }))

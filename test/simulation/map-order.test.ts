@@ -120,33 +120,27 @@ test('`clear` of a range-sharded map deletes no key that is written again after 
   expect(refills).toBe(1)
 })
 
-// At level 5, the shard refuses the whole command. The write to `y` then comes before any deletion, so `clear` deletes it.
-test.each([
-  { level: 4, deleted: 2, left: ['y'] },
-  { level: 5, deleted: 3, left: [] },
-])(
-  '`clear` deletes the keys that move to another shard just before its command arrives: level $level',
-  async (given) => {
-    scene = await Scene.begin({ nodes: 1, level: given.level })
-    const [{ troupe }, other] = [scene.application(), scene.application().troupe]
-    for (const key of ['a', 'x', 'y']) await scene.settled(troupe.map(events).set(key, 0))
-    const submit = Reflect.get(Router.prototype, 'submit')
-    const held = vi.spyOn(Router.prototype, 'submit').mockImplementation(async function (
-      this: Router,
-      operation,
-      options,
-    ) {
-      if (operation.verb.isWrite) {
-        held.mockRestore()
-        await other.cluster.split(events, 'm')
-        await other.map(events).set('y', 1)
-      }
-      return submit.call(this, operation, options)
-    })
-    expect(await scene.settled(troupe.map(events).clear())).toBe(given.deleted)
-    expect(await scene.settled(keysOf(troupe.map(events)))).toEqual(given.left)
-  },
-)
+// The shard refuses the whole command. The write to `y` then comes before any deletion, so `clear` deletes it.
+test('`clear` deletes the keys that move to another shard just before its command arrives', async () => {
+  scene = await Scene.begin({ nodes: 1 })
+  const [{ troupe }, other] = [scene.application(), scene.application().troupe]
+  for (const key of ['a', 'x', 'y']) await scene.settled(troupe.map(events).set(key, 0))
+  const submit = Reflect.get(Router.prototype, 'submit')
+  const held = vi.spyOn(Router.prototype, 'submit').mockImplementation(async function (
+    this: Router,
+    operation,
+    options,
+  ) {
+    if (operation.verb.isWrite) {
+      held.mockRestore()
+      await other.cluster.split(events, 'm')
+      await other.map(events).set('y', 1)
+    }
+    return submit.call(this, operation, options)
+  })
+  expect(await scene.settled(troupe.map(events).clear())).toBe(3)
+  expect(await scene.settled(keysOf(troupe.map(events)))).toEqual([])
+})
 
 /** Resolves with the keys and cursors of a watch up to this key. */
 async function watchUntil(map: TroupeMap<number>, last: string, options: Parameters<TroupeMap<number>['watch']>[0]) {

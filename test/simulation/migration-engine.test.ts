@@ -33,22 +33,13 @@ async function begin(options: SceneOptions = {}): Promise<{ scene: Scene; world:
   return { scene, world: await World.enter(new MigratedScene(scene)) }
 }
 
-test('a cluster with a node of an earlier version refuses to migrate', async () => {
-  const { scene, world } = await begin({ level: 3 })
-  expect(await scene.settled(endOf(world.mark('frozen')))).toBe('VERSION_SKEW')
-  expect(await scene.settled(endOf(world.migration.marks(CALL)))).toBe('VERSION_SKEW')
-})
-
-test.each([
-  [5, undefined],
-  [6, 3],
-])('a cluster of level %i takes a queue with a limit of keys, and stores the limit %s', async (level, stored) => {
-  const { scene, world } = await begin({ level })
+test('a cluster takes a queue with a limit of keys, and stores the limit', async () => {
+  const { scene, world } = await begin()
   const rules = { ...JOBS.rules, attemptMs: 500, keyLimit: 3 }
   await scene.settled(world.mark('filling'))
   await scene.settled(world.load({ type: 'queue', name: 'jobs', rules, isPaused: false }))
   const [queue] = await scene.settled(world.migration.queues(CALL))
-  expect([queue?.rules?.attemptMs, queue?.rules?.keyLimit]).toEqual([500, stored])
+  expect([queue?.rules?.attemptMs, queue?.rules?.keyLimit]).toEqual([500, 3])
 })
 
 test('invalid marks and items are refused, and change nothing', async () => {

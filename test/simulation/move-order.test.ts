@@ -3,10 +3,10 @@ import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type MapDefinition, type Troupe } from '../../src/entry/index.ts'
 import { RetryTimer } from '../../src/native/client/route/retry-timer.ts'
-import { LEVEL, LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { ClientConnections } from '../../src/testing/simulation/cluster/client-connections.ts'
 import type { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
+import { serializeWrites } from './serial-writes.ts'
 
 const events = defineMap<number>('events', { sharding: 'range' })
 const carts = defineMap<number>('carts', { sharding: 'directory' })
@@ -23,8 +23,8 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-async function begin({ hasRanges = true, hasOneNode = false, level = LEVEL } = {}): Promise<void> {
-  scene = await Scene.begin({ delayMs: 2, level })
+async function begin({ hasRanges = true, hasOneNode = false } = {}): Promise<void> {
+  scene = await Scene.begin({ delayMs: 2 })
   ;({ troupe, computer } = scene.application(scene.cluster.nodes.slice(hasOneNode ? -1 : 0)))
   operator = scene.application().troupe
   if (hasRanges) await scene.settled(troupe.map(events).set('a', 0))
@@ -186,8 +186,8 @@ test('writes to different keys, and to one key of a map that is sharded by hash,
 })
 
 test('a write that ends while it waits for an earlier one has no effect, and holds up no later one', async () => {
-  // At this level, each write waits for the end of the one before.
-  await begin({ level: LEVEL_0_3 })
+  await begin()
+  serializeWrites()
   const map = troupe.map(events)
   const abort = new AbortController()
   const calls = [

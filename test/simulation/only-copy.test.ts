@@ -323,16 +323,6 @@ test('an entity that writes only its changes learns that its stored state is los
   await expect(read()).rejects.toMatchObject(failure("the key 'one'"))
 })
 
-test('a shard of level 4 does not guess what a lost rate limit has answered', async () => {
-  await begin(5, { level: 4 })
-  const take = (): Promise<unknown> => scene.settled(troupe.rateLimit('api', { limit: 1, per: 600_000 }).take('caller'))
-  await take()
-  await cool()
-  await take()
-  await whileStopped(flip('blocks-', 'caller'))
-  await expect(take()).rejects.toMatchObject(failure('troupe repair'))
-})
-
 test('a lost part of a run fails by name, and a list of runs shows the loss', async () => {
   const order = defineWorkflow('order', async (run) => {
     await run.step('long', () => 'x'.repeat(10_000))

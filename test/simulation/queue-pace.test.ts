@@ -1,8 +1,7 @@
 /** Priorities, rates and a message's own attempts in a cluster with several shards. */
 
 import { expect, test } from 'vitest'
-import { defineQueue, type SendOptions, type TroupeQueue } from '../../src/entry/index.ts'
-import { LEVEL_0_2 } from '../../src/native/format/command/level.ts'
+import { defineQueue, type TroupeQueue } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const mails = defineQueue<number>('mails')
@@ -108,13 +107,3 @@ test('when its worker crashes, a message follows its own attempts and backoff', 
     { state: 'delayed', attempts: 0 },
   ])
 })
-
-test.each<SendOptions>([{ maxAttempts: 2 }, { deduplicate: { id: 'a', mode: 'debounce', maxDelay: 5 } }])(
-  'a cluster with nodes of version 0.2.0 refuses a message with %j',
-  async (options) => {
-    const scene = await Scene.begin({ nodes: 1, level: LEVEL_0_2 })
-    const sent = scene.settled(scene.application().troupe.queue(mails).send(1, options))
-    await expect(sent).rejects.toMatchObject({ code: 'UNSUPPORTED' })
-    scene.close()
-  },
-)

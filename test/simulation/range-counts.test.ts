@@ -4,7 +4,6 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { knownMap } from '../../src/api/data/map/definitions.ts'
 import { defineMap, type Troupe } from '../../src/entry/index.ts'
 import { Router } from '../../src/native/client/route/router.ts'
-import { Proposals } from '../../src/native/engine/cluster/group/proposals.ts'
 import { Scene } from './scene.ts'
 import { toolOf } from './stalled-run.ts'
 
@@ -109,31 +108,3 @@ test.each(['t0/0', 't2/2'])(
     expect(await scene.count(ranged)).toBe(3)
   },
 )
-
-test('a cluster of level 4 clears a range map as before', { tags: 'long' }, async () => {
-  const scene = await Scene.begin({ nodes: 1, level: 4 })
-  onTestFinished(() => scene.close())
-  const map = scene.application().troupe.map(ranged)
-  await scene.settled(map.setMany(KEYS.map((key) => [key, ''])))
-  expect(await scene.settled(map.clear())).toBe(KEYS.length)
-})
-
-test('`clear` waits for a leader that has not heard of level 5 yet', { tags: 'long' }, async () => {
-  const take = Reflect.get(Proposals.prototype, 'take')
-  const behind = vi.spyOn(Proposals.prototype, 'take').mockImplementation(function (
-    this: Proposals,
-    number,
-    time,
-    level,
-  ) {
-    return take.call(this, number, time, Math.min(level, 4))
-  })
-  onTestFinished(() => behind.mockRestore())
-  const { scene, troupe } = await begin()
-  const map = troupe.map(ranged)
-  for (const key of KEYS) await scene.settled(map.set(key, ''))
-  const cleared = map.clear().catch((error: unknown) => error)
-  await scene.pass(200)
-  behind.mockRestore()
-  expect(await scene.settled(cleared)).toBe(KEYS.length)
-})

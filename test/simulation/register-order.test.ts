@@ -4,7 +4,6 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type PaxosMap } from '../../src/entry/index.ts'
 import { Paxos } from '../../src/native/engine/protocol/paxos/paxos.ts'
-import { LEVEL_0_3 } from '../../src/native/format/command/level.ts'
 import { Scene } from './scene.ts'
 
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
@@ -136,15 +135,6 @@ test('writes that follow each other keep their order while other programs write 
     (core) => (core as Paxos).life === scene.leaderless('n1').registers.report?.life,
   )
   expect(proposer.length, 'late writes were sent again').toBeGreaterThan(calls.length)
-})
-
-test('a program writes its registers in the former format until the cluster has level 5', async () => {
-  scene = await Scene.begin({ level: LEVEL_0_3 })
-  const map = scene.application().troupe.map(flags)
-  const submitted = vi.spyOn(Paxos.prototype, 'submit')
-  await scene.settled(Promise.all([map.set('a', 1), map.delete('a'), map.set('a', 2)]))
-  expect(submitted.mock.calls.map(([{ change }]) => change)).toMatchObject(Array(3).fill({ rounds: undefined }))
-  expect((await scene.settled(map.get('a')))?.value).toBe(2)
 })
 
 test('a write names its rounds even if it is called before the node has told the level', async () => {

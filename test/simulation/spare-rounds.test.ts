@@ -123,15 +123,6 @@ test('programs on both followers lose no update of the same keys', async () => {
   expect(await scene.settled(readAll(programs[0] as Troupe))).toEqual([20, 20, 20, 20])
 })
 
-test('a program sends none of the new requests to a cluster of level 5', async () => {
-  const scene = await begin({ level: 5 })
-  const { troupe } = scene.application([scene.followers[0] as NodeId])
-  const sent = noteOperations()
-  await scene.settled(addToAll(troupe))
-  expect(await scene.settled(readAll(troupe))).toEqual([1, 1, 1, 1])
-  expect(sent().filter((one) => one === OPERATION.commit || one === OPERATION.markedQuery)).toEqual([])
-})
-
 test.each([0, 900, 5000])('`request` gets a result of %i characters', async (length) => {
   const scene = await begin({ shards: 1 })
   const queue = scene.application().troupe.queue(defineQueue<number, string>('texts'))

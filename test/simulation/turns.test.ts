@@ -1,10 +1,12 @@
 /** Every transaction ends, whoever else wants its keys. */
 
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { TURN_LIMIT_MS } from '../../src/base/limit.ts'
 import type { Millis } from '../../src/base/time.ts'
 import { defineMap, defineQueue, type Transaction } from '../../src/entry/index.ts'
+import { GET, MARKED_GET } from '../../src/native/client/map/record.ts'
+import { readMarked } from '../../src/native/format/wire/moment.ts'
 import type { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { type Application, Scene, type SceneOptions } from './scene.ts'
 
@@ -197,8 +199,12 @@ test(
   'a distant program reads keys of sixteen shards at one moment, and holds writers up for two round trips',
   LONG,
   async () => {
-    // A leader of level 6 would mostly name the moment of the first reads.
-    await begin({ shards: 16, level: 5 })
+    // A leader mostly names the moment of the first reads, which then need no second round.
+    const unmarked = vi
+      .spyOn(MARKED_GET, 'decode')
+      .mockImplementation((bytes, operation) => GET.decode(readMarked(bytes).answer, operation))
+    onTestFinished(() => unmarked.mockRestore())
+    await begin({ shards: 16 })
     const keys = Array.from({ length: 64 }, (_, at) => `account ${at}`)
     const { troupe, computer } = scene.application()
     computer.lagMs = 110
@@ -225,13 +231,6 @@ test('a distant program changes keys of sixteen shards in its second run, while 
   await scene.settled(troupe.transaction(double))
   expect(runs).toBe(2)
   expect((await counting.stop()).slowestMs).toBeLessThan(1000)
-})
-
-test('transactions still commit on a cluster whose nodes know no turns', LONG, async () => {
-  await begin({ level: 4 })
-  const programs = [0, 1, 2].map(() => scene.application().troupe)
-  await scene.settled(Promise.all(programs.map((troupe) => troupe.transaction((t) => transfer(t)))))
-  expect(await balance(scene.application().troupe, 'bob')).toBe(3)
 })
 
 test('a function that writes another of the keys that it reads in each run commits in its third', LONG, async () => {

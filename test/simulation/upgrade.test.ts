@@ -1,7 +1,9 @@
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, defineQueue } from '../../src/entry/index.ts'
-import { LEVEL, LEVEL_0_2 } from '../../src/native/format/command/level.ts'
+import { ShardReplica } from '../../src/native/engine/cluster/group/shard-replica.ts'
+import { LEVEL, LOWEST_LEVEL } from '../../src/native/format/command/level.ts'
+import { NO_SHARD } from '../../src/native/format/wire/request.ts'
 import { Scene } from './scene.ts'
 
 const NEXT = LEVEL + 1
@@ -43,6 +45,18 @@ test('the cluster begins to use new kinds of log entries once every member suppo
   await write(10)
   cluster.checkDigests()
 })
+
+test.each([LOWEST_LEVEL, LEVEL])(
+  'each entry of a shard of a new cluster has the level %i of its founders',
+  async (level) => {
+    const take = vi.spyOn(ShardReplica.prototype, 'take')
+    onTestFinished(() => take.mockRestore())
+    scene = await Scene.begin({ shards: 2, level })
+    await write(1)
+    const ofShards = take.mock.calls.filter((_, at) => (take.mock.contexts[at] as ShardReplica).shard !== NO_SHARD)
+    expect(new Set(ofShards.map(([, used]) => used))).toEqual(new Set([level]))
+  },
+)
 
 test('a node whose version does not support the log entries of the cluster fails to start with VERSION_SKEW', async () => {
   scene = await Scene.begin()
@@ -86,14 +100,14 @@ test('the cluster uses no new kinds of log entries while one member is not upgra
 })
 
 test('once a lost node with an old version is replaced, the cluster uses the new kinds of log entries', async () => {
-  scene = await Scene.begin({ level: LEVEL_0_2 - 1 })
+  scene = await Scene.begin({ level: LOWEST_LEVEL })
   const { cluster } = scene
   const [lost, ...others] = cluster.nodes
   if (lost === undefined) throw new Error('there are three')
   cluster.crash(lost)
   for (const node of others) await upgrade(node, LEVEL)
   await scene.pass(5000)
-  expect(others.map((node) => levelOf(node))).toEqual([LEVEL_0_2 - 1, LEVEL_0_2 - 1])
+  expect(others.map((node) => levelOf(node))).toEqual([LOWEST_LEVEL, LOWEST_LEVEL])
   cluster.install(lost, LEVEL)
   cluster.replace(lost)
   cluster.restart(lost)
@@ -103,21 +117,19 @@ test('once a lost node with an old version is replaced, the cluster uses the new
 })
 
 test('a new kind of command is refused until all members support it', async () => {
-  scene = await Scene.begin({ level: 1 })
+  scene = await Scene.begin({ level: LOWEST_LEVEL })
   const queue = scene.application().troupe.queue(defineQueue<number>('numbers'))
-  await scene.settled(queue.send(1))
   for (const node of scene.cluster.nodes) {
-    await expect(scene.settled(queue.delete())).rejects.toMatchObject({
+    await expect(scene.settled(queue.pause({ key: 'ann' }))).rejects.toMatchObject({
       code: 'UNSUPPORTED',
-      message: expect.stringContaining('upgrade old nodes, start those that are down'),
+      message: expect.stringContaining('upgrade them, and start those that are down'),
     })
-    await scene.settled(queue.send(1))
-    await upgrade(node, 2)
+    await scene.settled(queue.send(1, { key: 'ann' }))
+    await upgrade(node, LEVEL)
   }
   await scene.pass(2000)
-  // The refused deletions have changed nothing.
-  expect(await scene.settled(queue.delete())).toBe(4)
-  expect(await scene.settled(queue.send(2))).toMatchObject({ isDuplicate: false })
+  await scene.settled(queue.pause({ key: 'ann' }))
+  expect(await scene.settled(queue.stats())).toMatchObject({ waiting: 3, held: 3 })
   scene.cluster.checkDigests()
 })
 

@@ -142,17 +142,6 @@ test('runs that execute, sleep or stand in line go on after a restore', async ()
   next.close()
 })
 
-test('nodes of version 0.2.0 refuse a start, and say what to do', async () => {
-  const scene = await Scene.begin({ level: 3 })
-  const { runs } = startProgram(scene, 'first', twoSteps)
-  await expect(scene.settled(runs.start(undefined, { id: 'a' }))).rejects.toMatchObject({
-    code: 'UNSUPPORTED',
-    message: expect.stringMatching(/^workflow 'w' can run only .* upgrade/),
-  })
-  expect(await scene.settled(runs.run('a').status())).toBeUndefined()
-  scene.close()
-})
-
 test.for([1000, 5000, 30_000])(
   'runs with a limit commit each step once if their only program stands still for %i ms',
   { tags: 'long' },

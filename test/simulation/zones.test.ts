@@ -234,23 +234,6 @@ test('the cluster remembers the zone of a node that is down, also after all othe
   expect(status().members.map(({ zone }) => zone)).toEqual(['a', 'b', 'c'])
 })
 
-test('the zones of an upgraded cluster wait for its last node', async () => {
-  const troupe = await begin('------', { level: 3 })
-  await expect(scene.settled(troupe.cluster.moves({ zones: { n1: 'a' } }))).rejects.toMatchObject({
-    code: 'UNSUPPORTED',
-  })
-  const before = status().groups.map(({ replicas }) => replicas)
-  const upgrade = (number: number, zone: string) => {
-    scene.cluster.install(`n${number}` as NodeId, 4)
-    return relabel(`n${number}`, zone)
-  }
-  for (const [at, zone] of 'aabbc'.split('').entries()) await upgrade(at + 1, zone)
-  expect([status().membersVersion, status().groups.map(({ replicas }) => replicas)]).toEqual([0, before])
-  expect(problems()).toContainEqual(expect.stringMatching(/^ZONE_CRITICAL .* only after the upgrade/))
-  await upgrade(6, 'c')
-  await expectEventually(isSpread)
-})
-
 test('two zones get a warning, and the plan says that a node in a third one would end it', async () => {
   const troupe = await begin('aab')
   expect(problems()).toEqual([

@@ -3,7 +3,7 @@
 import { badArgument, checkChoice, checkIntegerOrInfinity, invalidArgument } from '../../base/argument.ts'
 import { required } from '../../base/assert.ts'
 import type { Duration } from '../../base/duration.ts'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { isTroupeError } from '../../base/error.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
@@ -55,11 +55,6 @@ export async function planMoves(parts: MemberParts, given: MovesOptions): Promis
     zones: checkZones(zones),
   } as const
   const plan = required((await parts.driver.nodes.change(request, call)).plan, 'a plan')
-  if (Object.keys(zones).length > 0 && plan.zones === undefined)
-    throw new TroupeError(
-      'UNSUPPORTED',
-      'the node that plans the moves knows no zones: upgrade all nodes to version 0.3.0',
-    )
   if (plan.moves.length === 0) return { ...plan, bytes: 0 }
   const sources = await sourcesOf(parts, call)
   const moves = plan.moves.map((move): PlannedMove => {

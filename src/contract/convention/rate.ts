@@ -86,7 +86,7 @@ export function fullAtOf(stored: Uint8Array | undefined): number {
 }
 
 /** Returns the units that come back in this many microseconds, at the rounded rate of version 0.3.0. */
-export function usedFor(debt: number, demand: Demand): Used {
+function usedFor(debt: number, demand: Demand): Used {
   const rest = debt % demand.intervalMicros
   return { whole: (debt - rest) / demand.intervalMicros, part: rest * rateOf(demand).units }
 }

@@ -96,7 +96,7 @@ export const JUST_PASSED_MICROS = 60_000_000
 /** How late a schedule may fire, because its leader was suspended or replaced at that time. */
 export const GRACE_MICROS = 600_000_000
 /**
- * How late a schedule may fire for a time that passed during a pause. In log entries below level 3, this limit applies
+ * How late a schedule may fire for a time that passed during a pause. In log entries of version 0.1.0, this limit applies
  * to all times.
  */
 export const PUNCTUAL_MICROS = 1_000_000

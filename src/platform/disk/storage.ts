@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { acceptLoss, replaceDamagedManifest } from '../../native/engine/cluster/node/join/manifest.ts'
+import { upgradeDirectory } from '../../native/engine/cluster/node/join/upgrade-directory.ts'
 import type { ManifestStore } from '../../native/engine/cluster/node/shared/ports.ts'
 import { ColdFiles } from '../../native/engine/host/cold/cold-files.ts'
 import {
@@ -159,6 +160,8 @@ async function diskStorage(
     const remedy = 'The node gets its content from the other members, and has no vote until then. Check the disk.'
     settings.notice?.(`the file \`charter\` is damaged. ${remedy}`, 'DATA_DAMAGED')
   } else manifest.read(report)
+  // The directory of another node is refused below, and must stay as it is.
+  if (found?.cluster === settings.cluster && found.node === node) await upgradeDirectory(disk, manifest)
   const scheduler = { defer: (task: () => void) => void setImmediate(task) }
   const cold = new ColdFiles(disk, { clock: new RealClock(), scheduler }, settings.cacheScale)
   const directory = await storedName(small, found !== undefined, report)

@@ -41,7 +41,6 @@ export class EventLog {
       case 'outdated':
         return this.#differs(`${event.type} ${event.node}`, '')
       case 'joining':
-      case 'waiting':
       case 'removed':
         return this.#differs(`${event.type} ${event.node}`, '')
       case 'stranger':
@@ -97,7 +96,6 @@ function reportOf(event: NodeEvent, self: string): LogReport {
       return report('debug', 'cluster', 'FOUNDED', `the cluster has begun with ${event.members.join(', ')}`)
     case 'joining':
     case 'unfounded':
-    case 'waiting':
       return reportOfJoining(event)
     case 'removed':
     case 'dismissed':
@@ -181,13 +179,10 @@ function reportOfDisk(event: Extract<NodeEvent, { readonly type: 'disk-full' | '
   return report('error', 'disk', 'DISK_FULL', `${message} ${remedy}`)
 }
 
-function reportOfJoining(event: Extract<NodeEvent, { type: 'joining' | 'unfounded' | 'waiting' }>): LogReport {
+function reportOfJoining(event: Extract<NodeEvent, { type: 'joining' | 'unfounded' }>): LogReport {
   if (event.type === 'unfounded')
     return report('warn', 'cluster', 'JOINING', `this node has no cluster yet: ${event.reason}`)
-  if (event.type === 'joining')
-    return report('info', 'cluster', 'JOINING', `this node asks the cluster of ${event.node} to take it in`)
-  const message = `the cluster of ${event.node} takes no new members until all its nodes run this version: upgrade them.`
-  return report('warn', 'cluster', 'JOINING', `${message} This node tries again by itself`)
+  return report('info', 'cluster', 'JOINING', `this node asks the cluster of ${event.node} to take it in`)
 }
 
 const STEPS_OF_STOP = {

@@ -27,8 +27,7 @@ export class Dialers {
         ports.connected(socket, agreement, dialer)
       },
       reaches: (peer, dialer) => {
-        // Version 0.1.0 does not tell its starts apart.
-        const isReached = peer.start !== 0 && (ports.reaches(peer, dialer) || this.#isMeeting(peer))
+        const isReached = ports.reaches(peer, dialer) || this.#isMeeting(peer)
         if (isReached) this.#names.answered(dialer.address)
         return isReached
       },

@@ -45,9 +45,7 @@ export class MeteredNetwork implements Network {
         this.#receivedFrames.of(from).add()
         if (frame[0] === FRAME.part) countCopy(frame.length)
         if (frame[0] === FRAME.clockReply && frame.length >= ASKED_BYTES) this.#measure(from, frame)
-        if (frame[0] === FRAME.echo && frame[1] === 0)
-          this.#network.send(from, Uint8Array.of(FRAME.echo, 1, ...frame.subarray(2, 10)))
-        else handler.frame(from, frame)
+        handler.frame(from, frame)
       },
     })
   }

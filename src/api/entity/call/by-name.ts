@@ -52,7 +52,7 @@ export class EntitiesByName {
     const known = new Set(offers.flatMap(({ handlers }) => handlers))
     // During a deployment, a name can be a query in one program and a handler in another.
     const queries = [...known].filter((name) =>
-      offers.every((offer) => offer.queries?.includes(name) === true || !offer.handlers.includes(name)),
+      offers.every((offer) => offer.queries.includes(name) || !offer.handlers.includes(name)),
     )
     const allowed = isQuery ? queries : [...known]
     if (!allowed.includes(handler))
@@ -88,14 +88,8 @@ export class EntitiesByName {
   }
 }
 
-function mapOf(entity: string, offers: readonly Offer[]): string {
-  const map = offers.find((offer) => offer.map !== undefined)?.map
-  if (map !== undefined) return map
-  if (offers.length > 0)
-    throw new TroupeError(
-      'UNSUPPORTED',
-      `the programs that run entity '${entity}' have a version of Troupe that tools cannot call: upgrade them`,
-    )
+function mapOf(entity: string, [offer]: readonly Offer[]): string {
+  if (offer !== undefined) return offer.map
   throw new TroupeError(
     'NOT_FOUND',
     `no running program has an entity '${entity}': check the name, and start a program that lists it in the option \`entities\` of open`,

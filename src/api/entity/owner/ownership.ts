@@ -263,7 +263,7 @@ export class Ownership implements OwnerEvents {
   }
 
   #mayPart(owned: OwnedShard): boolean {
-    return this.#hasOthers && [...this.#others.values()].every((offer) => offer.awaitsStragglers) && owned.mayPart
+    return this.#hasOthers && owned.mayPart
   }
 
   async #leave(shard: number, owned: OwnedShard, to: string, isUrgent: boolean): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { hashText } from '../../../base/binary/hash.ts'
 
-/** Stands in the place of the near shards of a program on a slow machine. Versions before 0.5.0 take it for an unknown shard. */
+/** Stands in the place of the near shards of a program on a slow machine. */
 export const SLOW = 0xffff_ffff
 
 /**

@@ -15,12 +15,12 @@ export interface Offer {
   readonly version: number
   /** The names of the handlers and queries. */
   readonly handlers: readonly string[]
-  /** The names of the queries alone. Programs of version 0.2.0 do not tell them. */
-  readonly queries?: readonly string[]
-  /** The map of the entities, which decides their shards. Programs of version 0.2.0 do not tell it. */
-  readonly map?: string
-  /** Whether the program waits for the stragglers of a shard that it takes over. Versions before 0.4.0 do not. */
-  readonly awaitsStragglers?: boolean
+  /** The names of the queries alone. */
+  readonly queries: readonly string[]
+  /** The map of the entities, which decides their shards. */
+  readonly map: string
+  /** Programs of version 0.5.0 ask for this before they leave stragglers in a shard that they hand over. */
+  readonly awaitsStragglers: true
 }
 
 /** The bytes with which a program joins the others, decoded. */

@@ -47,8 +47,7 @@ export class ReceivedCall implements Request, Abortable {
     this.trace = signal.trace
     this.isRepeat = signal.isRepeat
     this.step = from.origin.step
-    // Programs of version 0.2.0 say only that the call is a repeat.
-    this.since = from.origin.since ?? (signal.isRepeat ? 0 : undefined)
+    this.since = from.origin.since
     this.origin = { program: from.id, number: signal.number }
     // Copy the input: the signal is a view of a frame, and the call may wait for long.
     this.#input = signal.encodedInput.slice()

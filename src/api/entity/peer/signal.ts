@@ -16,7 +16,7 @@ import type { DueTimer, Order, Request } from '../run/request.ts'
  * - `call` see {@link CallSignal}. `answer` `[number u53, answer u8, content]`. `cancel` `[number u53]`: the caller has
  *   given up.
  * - `origin` `[step text, isSuspect u32, since f64]` belongs to the call that follows; see {@link CallOrigin}. `settled` `[step
- *   text, delay u32]`: the receiver may forget a step. Version 0.2.0 ignores both, because they begin like `owns`.
+ *   text, delay u32]`: the receiver may forget a step.
  * - `keeps` `[definition text, isKept u32, id text]`: the sender has a straggler, and takes its calls, or no longer does.
  * - `frees` `[definition text, shard u32, label text, (id text) …]`: the sender no longer runs these stragglers, but keeps
  *   their lock for others.

@@ -140,8 +140,7 @@ export class EntityRun implements EntitySelf<unknown> {
 
   get attempt(): number {
     const { due, input } = this.request
-    // Programs of version 0.2.0 do not send the attempt.
-    return due === undefined ? 1 : Number(input[0] ?? 1)
+    return due === undefined ? 1 : Number(input[0])
   }
 
   /** Whether another program may repeat this run, because this one has lost the entity before the commit. */

@@ -32,7 +32,7 @@ interface Copied extends ScannedEntry {
 export interface Epoch {
   /** Numbers the marks of strong maps, and the writes to them. */
   readonly step: number
-  /** Fences the writes to maps without a leader. Undefined until all nodes run version 0.4.0. */
+  /** Fences the writes to maps without a leader. Undefined if the engine has no such tokens. */
   readonly token?: string | undefined
   /** Rejects with `FENCED` if another run has taken over. */
   readonly confirm: () => Promise<void>
@@ -43,7 +43,7 @@ export interface Epoch {
 export interface Side {
   scan(): AsyncIterable<ScannedEntry>
   read(key: string): Promise<Stored | undefined>
-  /** Reads the remaining time of a key, and the engine's time from level 5 on. Not for Paxos maps, which have neither. */
+  /** Reads the remaining time of a key, and the engine's time. Not for Paxos maps, which have neither. */
   lifetime(key: string): Promise<{ readonly ttl?: Millis; readonly time?: WallMillis }>
   /**
    * Writes a key of the target. Unless the map is eventually consistent, it rejects with `CONFLICT` if the key has

@@ -189,10 +189,7 @@ export class Commander {
       const call = { timeout: Math.max(1, Math.min(LONGEST_MS, deadline - clock.now())), ...(signal && { signal }) }
       const earlier = tries
       try {
-        const answer = await this.#call(id, { handler: COMMAND, input: [NO_COMMAND, asked], placed }, call)
-        if (answer !== false) return answer as End
-        const message = `a program of version 0.3.0 executes ${this.store.nameOf(id)}, and knows no ${asked.type}: upgrade it`
-        throw new TroupeError('UNSUPPORTED', message)
+        return (await this.#call(id, { handler: COMMAND, input: [NO_COMMAND, asked], placed }, call)) as End
       } catch (error) {
         if (earlier > 0 || tries > 1) this.#throwIfRepeatRefused(id, asked.type, error)
         const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')

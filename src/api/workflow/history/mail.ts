@@ -98,7 +98,7 @@ export type Command =
 
 export type Start = Extract<Command, { type: 'start' }>
 
-/** No run has this alarm, so the command does nothing. It carries messages that version 0.3.0 must ignore. */
+/** No run has this alarm, so the command does nothing. It carries messages that are no commands. */
 export const NO_COMMAND = { type: 'wake', alarm: 1 } as const
 
 export type GateMail =

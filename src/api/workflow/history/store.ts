@@ -38,8 +38,6 @@ const CHUNK_BYTES = 16_384
 const PAGES_AT_ONCE = 32
 /** How long the pages of a replaced history stay for those who are reading them. */
 export const READING_MS: Millis = 60_000
-/** How long the first change waits for the check of the nodes' version. */
-const CHECK_MS: Millis = 1000
 /** After this time, the pages of a fork are deleted unless the fork exists. */
 export const FORKING_MS: Millis = 3_600_000
 const PAGES = `troupe/workflow/page@${PLACEMENT}`
@@ -104,19 +102,7 @@ export class RunStore {
   }
 
   learnShards(): Promise<Shards> {
-    return this.#shards.ensure('', async () => {
-      const [shards] = await Promise.all([this.parts.driver.transactions.shards(this.map, {}), this.#checkExpiry()])
-      return shards
-    })
-  }
-
-  /** No run could end on nodes that cannot let a key expire, so none may begin there. No page has this key. */
-  async #checkExpiry(): Promise<void> {
-    await this.parts.driver.expiry.touch(PAGES, 'none', 1, { timeout: CHECK_MS }).catch((cause: unknown) => {
-      if (!isTroupeError(cause, 'UNSUPPORTED')) return
-      const message = `workflow '${this.workflow}' can run only once all nodes run version 0.3.0 or later: upgrade them, and start those that are down`
-      throw new TroupeError('UNSUPPORTED', message, { cause })
-    })
+    return this.#shards.ensure('', () => this.parts.driver.transactions.shards(this.map, {}))
   }
 
   /** Commits in the shard of a run, without its owner. Resolves with the revision of the last effect. */

@@ -15,7 +15,6 @@ import { decodeCommandReply } from '../../format/command/command.ts'
 import { DRAIN_MS, INTENT_COMMAND } from '../../format/command/intent.ts'
 import { readRecord } from '../../format/command/interval.ts'
 import { NO_EXPIRY } from '../../format/command/key.ts'
-import { LEVEL_0_3 } from '../../format/command/level.ts'
 import { type NamedMapMark, readMarks } from '../../format/command/map-mark.ts'
 import { COPY_ANSWER, type CopyRequest, MOST_LOST_NAMES, writeCopyRequest } from '../../format/wire/copy.ts'
 import { OPERATION } from '../../format/wire/request.ts'
@@ -161,7 +160,7 @@ export class Backup {
   /** Returns the `versionName` of each key of a range shard that ends with a lease; undefined if a copy is gone. */
   async #leasedKeys(header: BackupHeader, options: CallOptions): Promise<ReadonlySet<string> | undefined> {
     const names = new Set<string>()
-    if (header.level < LEVEL_0_3 || (header.ranges ?? []).length === 0) return names
+    if ((header.ranges ?? []).length === 0) return names
     const readAll = async (shard: number): Promise<boolean> => {
       for (let part = 0; ; ) {
         const found = await this.#ask(shard, { step: 'leased', backup: header.backup, part }, options)
@@ -196,7 +195,7 @@ export class Backup {
       const hasNewRanges = ranged.length === 0 && this.#router.routes.ranges.length > 0
       const { cluster, sessions } = this.#router
       const { level } = sessions
-      const marked = await this.#inAll(level < LEVEL_0_3 ? [] : ranged, { step: 'marks', backup, part: 0 }, options)
+      const marked = await this.#inAll(ranged, { step: 'marks', backup, part: 0 }, options)
       const isCopied = [...confirmed, ...marked].every(({ state }) => state === COPY_ANSWER.done)
       if (isCopied && areComplete(ranges) && !hasNewRanges) {
         const marks = barsIn(marked)

@@ -5,7 +5,6 @@ import { randomId } from '../../../base/random.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { COMMAND, type CommandReply, decodeCommandReply } from '../../format/command/command.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { MARK_COMMAND, writeMark } from '../../format/command/map-mark.ts'
 import {
   EPOCHS_IN_ROUND,
@@ -43,7 +42,6 @@ const MARK = idempotentVerb(MARK_COMMAND.mark, encodeValue, (bytes): void => {
 })
 
 export class RestoreEpoch {
-  /** {@link NO_EPOCH} until all nodes run version 0.4.0. Nothing is fenced then. */
   readonly number: Epoch
   readonly #router: Router
   readonly #shards: MigrationShards
@@ -55,7 +53,6 @@ export class RestoreEpoch {
   static async next(router: Router, options: CallOptions): Promise<RestoreEpoch> {
     await router.whenReady(options)
     const none = new RestoreEpoch(router, NO_EPOCH, options)
-    if (router.sessions.level < LEVEL_0_4) return none
     const round = roundOf((await none.step(0, { type: 'lastEpoch', backup: 1 })).revision) + 1
     return new RestoreEpoch(router, round * EPOCHS_IN_ROUND + (randomId(router.random) % EPOCHS_IN_ROUND), options)
   }
@@ -78,7 +75,7 @@ export class RestoreEpoch {
 
   /** Rejects with `FENCED` if a later run has begun. */
   async confirm(): Promise<void> {
-    if (this.number !== NO_EPOCH) await this.step(0, { type: 'lastEpoch', backup: 1 })
+    await this.step(0, { type: 'lastEpoch', backup: 1 })
   }
 
   step(shard: number, step: RestoreStep): Promise<CommandReply> {
@@ -100,7 +97,7 @@ export class RestoreEpoch {
         writer.u53(this.number)
       },
     }
-    const value = this.#router.bodies.transaction([...(this.number === NO_EPOCH ? [] : [fence]), changePart(change)])
+    const value = this.#router.bodies.transaction([fence, changePart(change)])
     try {
       await this.#router.submit(new Operation(TRANSACTION, { map: change.map, key: change.key, value }), this.#options)
     } catch (error) {
@@ -123,7 +120,7 @@ export class RestoreEpoch {
       )
     const take = async (): Promise<void> => {
       await this.#shards.ranged.whenReady(this.#options)
-      if (this.number !== NO_EPOCH) await this.#shards.inRangeShards(this.#options, mark)
+      await this.#shards.inRangeShards(this.#options, mark)
       // A later run may have found no range shard to mark.
       await this.confirm()
     }

@@ -5,10 +5,8 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
-import { tooOld } from '../../../contract/errors.ts'
 import { anonymousCommand } from '../../format/command/command.ts'
 import { INTENT_COMMAND, INTENT_MS, type Ticket, writePreparation } from '../../format/command/intent.ts'
-import { LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import type { Participant } from '../../format/wire/commit.ts'
 import { type Encode, encodeValue, idempotentVerb } from '../route/body.ts'
@@ -45,8 +43,6 @@ export interface Prepared extends Ticket, Pick<Arrival, 'date'> {
 
 export class CommitAttempt {
   readonly id: number
-  /** Whether the cluster has level 5, and so knows turns. */
-  readonly isStrict: boolean
   readonly #router: Router
   readonly #plan: Plan
   /** The shards that may have an intent of this attempt. */
@@ -55,7 +51,6 @@ export class CommitAttempt {
 
   constructor(router: Router, plan: Plan) {
     this.id = plan.turn?.id ?? randomId(router.random)
-    this.isStrict = router.sessions.level >= LEVEL_0_4
     this.#router = router
     this.#plan = plan
     this.#turn = plan.turn
@@ -68,17 +63,17 @@ export class CommitAttempt {
 
   /** Whether `takeTurn` has something to do. */
   get needsTurn(): boolean {
-    return this.#turn !== undefined || (this.waits && this.isStrict)
+    return this.#turn !== undefined || this.waits
   }
 
   get turn(): NativeTurn | undefined {
     return this.#turn
   }
 
-  /** Waits for the turn of this attempt, or adds to it. Does nothing in a first attempt without a turn, or below level 5. */
+  /** Waits for the turn of this attempt, or adds to it. Does nothing in a first attempt without a turn. */
   async takeTurn(ranks: Ranks, holds: () => readonly Hold[], holdMs: Millis = INTENT_MS): Promise<void> {
     const { home, settles, deadline } = this.#plan
-    if (this.waits && this.isStrict) this.#turn = new NativeTurn(this.#router, ranks, { id: this.id, holdMs, settles })
+    if (this.waits) this.#turn = new NativeTurn(this.#router, ranks, { id: this.id, holdMs, settles })
     await this.#turn?.take(holds(), home, deadline)
   }
 
@@ -100,7 +95,7 @@ export class CommitAttempt {
     const router = this.#router
     const { home, settles } = this.#plan
     const isPlain = !this.waits && !this.needsTurn && !settles && ![...parts.values()].some((own) => hasLifetimes(own))
-    const isDistant = router.sessions.level >= LEVEL_0_5 && router.isNear(home) === false
+    const isDistant = router.isNear(home) === false
     const hasLeader = (shard: number): boolean =>
       router.leaderOf(shard) === router.leaderOf(home) && !router.avoids(shard)
     if (!isPlain || !isDistant || parts.size === 0 || ![home, ...parts.keys()].every(hasLeader)) return undefined
@@ -118,7 +113,7 @@ export class CommitAttempt {
     const body = this.#router.bodies.transaction(parts)
     this.#asked.add(shard)
     return (writer) => {
-      writePreparation(writer, { id: this.id, home, waits: this.waits, settles, isStrict: this.isStrict })
+      writePreparation(writer, { id: this.id, home, waits: this.waits, settles, isStrict: true })
       writer.raw(body)
     }
   }
@@ -157,7 +152,6 @@ export async function inAttempts<Result>(
   plan: Plan,
   run: (attempt: CommitAttempt) => Promise<Result>,
 ): Promise<Result> {
-  if (router.sessions.level < LEVEL_0_3) throw tooOld('commits keys of several shards', '0.3.0', 'VERSION_SKEW')
   const { deadline } = plan
   let backoff: Backoff | undefined
   for (let isFirst = true; ; isFirst = false) {

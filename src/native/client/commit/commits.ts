@@ -6,7 +6,6 @@ import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, Fence, Place, RangeExpectation, Reserved, Turn } from '../../../contract/contract.ts'
 import { decidePart, type Order, putSincePart } from '../../format/command/intent.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import type { Participant } from '../../format/wire/commit.ts'
 import { RangedMaps } from '../map/ranged.ts'
@@ -76,12 +75,11 @@ export class Commits {
     return isKnown ? undefined : this.#router.whenReady(options)
   }
 
-  /** Waits for a turn. Resolves with undefined below level 5. */
+  /** Waits for a turn. */
   async reserve(keys: readonly Reserved[], holdMs: Millis, options: CallOptions): Promise<Turn | undefined> {
     const router = this.#router
     const deadline = new Deadline(router, options)
     await this.whenReady(keys, options)
-    if (router.sessions.level < LEVEL_0_4) return undefined
     const holds = (): readonly Hold[] =>
       keys.flatMap(({ map, key, until, isWritten }) =>
         until === undefined
@@ -115,7 +113,7 @@ export class Commits {
         )
       }
       const prepared = await attempt.prepare(parts)
-      const tickets = attempt.isStrict ? dated(prepared, parts, router.clock.now()) : prepared
+      const tickets = dated(prepared, parts, router.clock.now())
       if (router.identity !== identity) throw replaced()
       const decision = decidePart(
         attempt.id,
@@ -147,8 +145,7 @@ export class Commits {
   #intentsOf(commit: Commit, attempt: CommitAttempt): Map<number, Part[]> {
     const { home, own, foreign, ranges, messages } = commit
     const parts = partsByShard(this.#router, foreign, keyPart)
-    const sharesTime =
-      attempt.isStrict && hasLifetimes(commit.parts) && [...parts.values()].some((one) => hasLifetimes(one))
+    const sharesTime = hasLifetimes(commit.parts) && [...parts.values()].some((one) => hasLifetimes(one))
     if (own.length > 0 && (attempt.waits || sharesTime)) parts.set(home, own.map(keyPart))
     for (const [shard, own] of parts) if (shard !== home) own.unshift(...tokenParts(this.#router, commit.fence, shard))
     const isHomeAsked = parts.has(home)

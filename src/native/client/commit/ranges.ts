@@ -5,8 +5,6 @@ import { rangeInSlot, SLOTS, storedKey } from '../../../base/key/hash-range.ts'
 import { boundsOf } from '../../../base/key/key-interval.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
 import type { KeyRange, RangeExpectation } from '../../../contract/contract.ts'
-import { tooOld } from '../../../contract/errors.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { RangeDigest, rangePart } from '../../format/command/range.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
@@ -14,11 +12,6 @@ import type { Router } from '../route/router.ts'
 import type { Hold } from './turn.ts'
 
 const ENCODER = new TextEncoder()
-
-/** Throws unless all nodes can protect a range. The driver must know the shards already. */
-export function checkRangeLevel(router: Router): void {
-  if (router.sessions.level < LEVEL_0_4) throw tooOld('scans ranges in transactions', '0.4.0', 'VERSION_SKEW')
-}
 
 /** Adds one part for each range to each shard that can have keys of it now. Returns `parts`. */
 export function withRangeParts(

@@ -11,7 +11,6 @@ import type {
 } from '../../../contract/contract.ts'
 import { haveOneMoment, isUnchanged, type SeenPlace } from '../../../contract/convention/moment.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { LEVEL_0_5 } from '../../format/command/level.ts'
 import { readMarked } from '../../format/wire/moment.ts'
 import { GET, MARKED_GET } from '../map/record.ts'
 import { refusal } from '../route/failure.ts'
@@ -31,18 +30,9 @@ interface Found {
 }
 
 const FIND: Verb<Found> = {
-  operation: GET.operation,
+  operation: MARKED_GET.operation,
   isWrite: false,
   encode: (writer, operation) => GET.encode(writer, operation as Operation<never>),
-  decode: (bytes, operation) => ({
-    entry: GET.decode(bytes, operation as Operation<never>),
-    version: decodeCommandReply(bytes).revision,
-  }),
-}
-
-const MARKED_FIND: Verb<Found> = {
-  ...FIND,
-  operation: MARKED_GET.operation,
   decode: (bytes, operation) => ({
     entry: MARKED_GET.decode(bytes, operation as Operation<never>),
     version: decodeCommandReply(readMarked(bytes).answer).revision,
@@ -148,8 +138,7 @@ export class Snapshots {
   }
 
   #find(keys: readonly Place[], options: CallOptions): Promise<readonly Found[]> {
-    const verb = this.#router.sessions.level >= LEVEL_0_5 ? MARKED_FIND : FIND
-    return Promise.all(keys.map(({ map, key }) => this.#router.submit(new Operation(verb, { map, key }), options)))
+    return Promise.all(keys.map(({ map, key }) => this.#router.submit(new Operation(FIND, { map, key }), options)))
   }
 }
 

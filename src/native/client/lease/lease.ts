@@ -43,7 +43,6 @@ import {
   type LockState,
   placeOfLock,
 } from '../../format/command/lease.ts'
-import { LEVEL_0_2 } from '../../format/command/level.ts'
 import { ASK, commandVerb, orderedVerb, TRANSACTION } from '../route/body.ts'
 import { readPages } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
@@ -217,10 +216,7 @@ export class NativeLeases implements Locks, Elections, Leases {
     const timing = atDeadline(this.#router, deadline, () => this.#throttle.pass(giveUp))
     try {
       const call = { signal: end.signal, timeout: Number.POSITIVE_INFINITY }
-      // Until all members have level 3, a waiting client gets no notice of its own, so it watches every change of the
-      // lock.
-      const isTold = this.#router.sessions.level >= LEVEL_0_2
-      const news = isTold ? { map: GRANT_MAP, key: `${lease.id}` } : { map: LOCK_MAP, key: asked.lock }
+      const news = { map: GRANT_MAP, key: `${lease.id}` }
       // The leader ends the lease of a waiting client that has no watch open, and cannot tell it. So ask again.
       const onResumed = (): void =>
         void this.#claim(asked, call).catch((error: unknown) => isTroupeError(error, 'FENCED') && lease.ended())

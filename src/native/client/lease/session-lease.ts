@@ -6,7 +6,6 @@ import type { Millis, Timer } from '../../../base/time.ts'
 import { HeldLease } from '../../../call/held-lease.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeEphemeral, encodeGrant, encodeLease, LEASE_COMMAND } from '../../format/command/lease.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { commandVerb, type Done, type Encode } from '../route/body.ts'
 import type { Verb } from '../route/operation.ts'
@@ -38,7 +37,6 @@ export class SessionLease implements Subscriber {
   #sentAt: Millis
   #timer: Timer | undefined
   #forget: (() => void) | undefined
-  #isEphemeral = false
   /** Shows the leader that the holder of an ephemeral lease is connected. */
   #presence: ShardStream | undefined
   /** Whether the cluster has confirmed that the lease is over. */
@@ -110,10 +108,9 @@ export class SessionLease implements Subscriber {
     this.#held.renewals = this.#router.options.renewer?.take(delegation, this.#held.renewedAt)
   }
 
-  /** Lets the lease end when this program's connection closes. Each keep-alive tries again until the cluster can do that. */
+  /** Lets the lease end when this program's connection closes. */
   makeEphemeral(): void {
-    this.#isEphemeral = true
-    if (!this.isOver && this.#router.sessions.level >= LEVEL_0_4) this.#presence ??= this.#showPresence()
+    if (!this.isOver) this.#presence ??= this.#showPresence()
   }
 
   #showPresence(): ShardStream {
@@ -220,7 +217,6 @@ export class SessionLease implements Subscriber {
     let timeout = 0
     for (const lease of leases) {
       lease.#sentAt = now
-      if (lease.#isEphemeral) lease.makeEphemeral()
       timeout = Math.max(timeout, lease.beat === undefined ? lease.#held.validUntil - now : lease.ttl)
     }
     const encode: Encode = (writer) => {

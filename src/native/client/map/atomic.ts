@@ -5,9 +5,9 @@ import { TroupeError } from '../../../base/error.ts'
 import { lossOf } from '../../../base/value/lost-value.ts'
 import type { Absent, Counted, Revision, StoredValue, Verdict, Written } from '../../../contract/contract.ts'
 import { notCounter, outOfBounds } from '../../../contract/convention/counter.ts'
-import { usedFor, verdictOf } from '../../../contract/convention/rate.ts'
+import { verdictOf } from '../../../contract/convention/rate.ts'
 import { ANSWER_HEAD_BYTES, decodeCommandReply, encodeHead } from '../../format/command/command.ts'
-import { encodePut, KEY_COMMAND, readDemand, readTake } from '../../format/command/key.ts'
+import { encodePut, KEY_COMMAND, readTake } from '../../format/command/key.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { refusal } from '../route/failure.ts'
 import type { Operation, Verb } from '../route/operation.ts'
@@ -56,16 +56,6 @@ export const INCREMENT: KeyVerb<Counted> = keyVerb(KEY_COMMAND.increment, 'incre
 
 export const SWAP: KeyVerb<StoredValue | Absent> = keyVerb(KEY_COMMAND.swap, 'swap', decodeFormer)
 export const SWAP_OUT: KeyVerb<StoredValue | Absent> = keyVerb(KEY_COMMAND.swapOut, 'swap', decodeFormer)
-
-/** The request to a rate limit in a cluster below level 5. */
-export const THROTTLE: KeyVerb<Verdict> = keyVerb(KEY_COMMAND.throttle, 'throttle', (bytes, { value }) => {
-  const { status, revision: debt } = decodeCommandReply(bytes)
-  if (status !== 'ok') throw refusal(status, debt)
-  const demand = readDemand(new ByteReader(value))
-  const used = usedFor(debt - demand.cost * demand.intervalMicros, demand)
-  const verdict = verdictOf(used, demand)
-  return { ...verdict, remaining: Math.max(0, verdict.remaining) }
-})
 
 export const TAKE: KeyVerb<Verdict> = keyVerb(KEY_COMMAND.take, 'throttle', (bytes, operation) => {
   const { status, revision: whole } = decodeCommandReply(bytes)

@@ -1,4 +1,4 @@
-/** Clears a map in its range shards, so that each key is deleted and counted once while ranges move. Needs level 5. */
+/** Clears a map in its range shards, so that each key is deleted and counted once while ranges move. */
 
 import {
   boundsOf,
@@ -11,12 +11,11 @@ import { allEnded, inSteps } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { COMMAND } from '../../format/command/command.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
-import { commandVerb, type Done, orderedVerb, strictVerb } from '../route/body.ts'
+import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { Moved, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 
 export const CLEAR: Verb<Done> = orderedVerb(commandVerb(COMMAND.clear))
-const CLEAR_INTERVALS = strictVerb(CLEAR)
 
 /**
  * Resolves with the number of deleted keys.
@@ -38,7 +37,7 @@ export function clearRanges(
         for (const interval of intervals) writeInterval(writer, interval)
       })
       try {
-        const { revision } = await step(router.submit(new Operation(CLEAR_INTERVALS, { map, shard, value }), options))
+        const { revision } = await step(router.submit(new Operation(CLEAR, { map, shard, value }), options))
         count += revision
         left = intervals.reduce(withoutInterval, left)
       } catch (error) {

@@ -25,7 +25,6 @@ import type {
 import { type FoundEntry, type Page, type Selection, withTtl } from '../../../contract/model/eventual/page.ts'
 import type { Write } from '../../../contract/model/eventual/step.ts'
 import type { MapSize, MemberStatus } from '../../../contract/model/status.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   type EventualCall,
   isTimed,
@@ -115,7 +114,7 @@ export class NativeEventualMaps implements EventualMaps {
     key: string,
     options: EventualReadOptions & { readonly isDated?: boolean },
   ): Promise<EventualFound> {
-    const isDated = options.isDated === true && this.#router.sessions.level >= LEVEL_0_4
+    const isDated = options.isDated === true
     const request = { type: 'read', map, key, isNewest: options.isNewest, isDated } as const
     const { items, seen, ageMs, ttl, time } = await this.#submit(
       isDated ? DATED_READ : READ,
@@ -185,7 +184,7 @@ export class NativeEventualMaps implements EventualMaps {
     const { isNewest, isContested } = options
     let selection: Selection = { map, from: range.from, until: range.until, isNewest, isContested }
     for (let left = options.limit; left > 0; ) {
-      const request = { type: 'scan', selection, limit: Math.min(left, PAGE_ENTRIES), readsDeadlines: true } as const
+      const request = { type: 'scan', selection, limit: Math.min(left, PAGE_ENTRIES) } as const
       const { entries, next } = await this.#submit(SCAN, { map }, request, options)
       yield* entries
       left -= entries.length
@@ -218,13 +217,7 @@ export class NativeEventualMaps implements EventualMaps {
    */
   async allChanges(without: readonly string[], options: CallOptions): Promise<readonly Dot[]> {
     const read = { type: 'read', map: '', key: '', isNewest: true } as const
-    try {
-      return (await this.#submit(READ, {}, { ...read, without }, { ...options, after: [NO_CHANGE] })).seen
-    } catch (error) {
-      // A node of version 0.2.0 has searched all members for the change, and so has their changes now.
-      if (!isTroupeError(error, 'CONFLICT')) throw error
-      return (await this.#submit(READ, {}, read, options)).seen
-    }
+    return (await this.#submit(READ, {}, { ...read, without }, { ...options, after: [NO_CHANGE] })).seen
   }
 
   list(options: EventualOptions): Promise<readonly MapSize[]> {
@@ -237,7 +230,7 @@ export class NativeEventualMaps implements EventualMaps {
 
   async warrant(name: string, step: number, options: WarrantScope): Promise<string | undefined> {
     await this.#router.whenReady(options)
-    return this.#router.sessions.level < LEVEL_0_4 ? undefined : takeFencingToken(this, name, step, options)
+    return takeFencingToken(this, name, step, options)
   }
 
   release(token: string, options: WarrantScope): Promise<void> {

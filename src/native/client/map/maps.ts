@@ -41,25 +41,22 @@ import type {
 } from '../../../contract/contract.ts'
 import { COMMAND } from '../../format/command/command.ts'
 import { encodeOperands, encodePut, encodeTake, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
-import { LEVEL_0_4, LEVEL_0_5 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
-import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, revisionNumber } from '../route/parts.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
 import { watch } from '../stream/watch.ts'
-import { FILL, GUARD, INCREMENT, type KeyVerb, SWAP, SWAP_OUT, TAKE, THROTTLE, TOUCH } from './atomic.ts'
+import { FILL, GUARD, INCREMENT, type KeyVerb, SWAP, SWAP_OUT, TAKE, TOUCH } from './atomic.ts'
 import { askChangedKeys } from './changed-keys.ts'
 import { CLEAR } from './clear.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
-import { CONVEY, conveySince, DATED_PEEK, markMap, PEEK, type Peeked } from './marks.ts'
+import { CONVEY, conveySince, markMap, PEEK, type Peeked } from './marks.ts'
 import { RangedMaps } from './ranged.ts'
 import {
   DELETE,
-  explained,
   GET,
   GET_OR_STALE,
   LOCAL_GET,
@@ -105,8 +102,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 
   get(map: string, key: string, options: KeyReadOptions): Promise<StoredValue | Absent> {
-    const isMarked = options.wantsMoment === true && this.#router.sessions.level >= LEVEL_0_5
-    return this.#submit(readOf(map, key, options, isMarked ? MARKED_GET : GET), options)
+    return this.#submit(readOf(map, key, options, options.wantsMoment === true ? MARKED_GET : GET), options)
   }
 
   getAs<Result>(
@@ -139,25 +135,21 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
 
   async writeWithAck(map: string, key: string, value: Uint8Array | undefined, options: AckOptions): Promise<Accepted> {
     const change = value === undefined ? ({ type: 'delete' } as const) : ({ type: 'set', value } as const)
-    try {
-      if (options.fence === undefined) {
-        const verb: Verb<Accepted> = WITH_ACK[options.ack][change.type]
-        const ifRevision = revisionNumber(options.ifRevision)
-        return await this.#submit(
-          new Operation(verb, { map, key: keyIn(map, key), ...change, ifRevision, lifetime: lifetimeOf(options) }),
-          options,
-        )
-      }
-      const { existed, ...written } = await this.#fenced(
-        { ...change, map, key, ...termsOf(options) },
+    if (options.fence === undefined) {
+      const verb: Verb<Accepted> = WITH_ACK[options.ack][change.type]
+      const ifRevision = revisionNumber(options.ifRevision)
+      return await this.#submit(
+        new Operation(verb, { map, key: keyIn(map, key), ...change, ifRevision, lifetime: lifetimeOf(options) }),
         options,
-        FENCED_ON_ALL,
       )
-      const result = value === undefined ? { existed, ...written } : written
-      return result
-    } catch (error) {
-      throw explained(error, options)
     }
+    const { existed, ...written } = await this.#fenced(
+      { ...change, map, key, ...termsOf(options) },
+      options,
+      FENCED_ON_ALL,
+    )
+    const result = value === undefined ? { existed, ...written } : written
+    return result
   }
 
   mark(map: string, mark: MapMark, options: CallOptions): Promise<void> {
@@ -176,13 +168,11 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 
   peek(map: string, key: string, options: CallOptions): Promise<Peeked> {
-    const verb = this.#router.sessions.level < LEVEL_0_4 ? PEEK : DATED_PEEK
-    return this.#submit(new Operation(verb, { map, key: keyIn(map, key) }), options)
+    return this.#submit(new Operation(PEEK, { map, key: keyIn(map, key) }), options)
   }
 
   async time(map: string, key: string, options: CallOptions): Promise<WallMillis | undefined> {
-    if (!this.#router.routes.isKnown) await this.#router.whenReady(options)
-    return this.#router.sessions.level < LEVEL_0_4 ? undefined : (await this.peek(map, key, options)).time
+    return (await this.peek(map, key, options)).time
   }
 
   touch(
@@ -208,11 +198,8 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 
   guard(map: string, key: string, ttl: Millis, options: CallOptions): Promise<Revision | undefined> {
-    return this.#byLevel(options, (isStrict) => {
-      if (!isStrict) throw refusal('unsupported', 0)
-      const command = { map, key, value: NO_BYTES, lifetime: lifetimeOf({ ttl }) }
-      return this.#operate(GUARD, command, { ...options, ifRevision: 0n })
-    })
+    const command = { map, key, value: NO_BYTES, lifetime: lifetimeOf({ ttl }) }
+    return this.#operate(GUARD, command, { ...options, ifRevision: 0n })
   }
 
   fill(map: string, key: string, value: Uint8Array, options: FillOptions): Promise<boolean> {
@@ -233,23 +220,8 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 
   throttle(map: string, key: string, demand: Demand, options: CallOptions): Promise<Verdict> {
-    return this.#byLevel(options, (isStrict) => {
-      const value = this.#router.bodies.write((writer) =>
-        isStrict
-          ? encodeTake(writer, demand)
-          : encodeOperands(writer, demand.intervalMicros, demand.burst, demand.cost),
-      )
-      return this.#operate(isStrict ? TAKE : THROTTLE, { map, key, value, lifetime: 0 }, options)
-    })
-  }
-
-  /** Calls `send` once it is known whether the cluster has level 5, and before the writes that are called later. */
-  #byLevel<Answer>(options: CallOptions, send: (isStrict: boolean) => Promise<Answer>): Promise<Answer> {
-    const router = this.#router
-    return new Promise((resolve, reject) => {
-      const sendNow = async (): Promise<Answer> => send(router.sessions.level >= LEVEL_0_4)
-      router.onReady(() => resolve(sendNow()), reject, options)
-    })
+    const value = this.#router.bodies.write((writer) => encodeTake(writer, demand))
+    return this.#operate(TAKE, { map, key, value, lifetime: 0 }, options)
   }
 
   /** Submits a command that has the body of a `put`; with a fence, in one transaction with that. */

@@ -9,7 +9,7 @@ import { allEnded } from '../../../call/steps.ts'
 import type { Absent, CallOptions, MapMark, StoredValue, Written } from '../../../contract/contract.ts'
 import { decodeCommandReply, encodeGet, encodeHead, encodeMaps } from '../../format/command/command.ts'
 import { encodePut } from '../../format/command/key.ts'
-import { DATE_BYTES, DATED_PEEK_QUERY, MARK_COMMAND, PEEK_QUERY, writeMark } from '../../format/command/map-mark.ts'
+import { DATE_BYTES, DATED_PEEK_QUERY, MARK_COMMAND, writeMark } from '../../format/command/map-mark.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { ASK } from '../route/body.ts'
@@ -24,15 +24,6 @@ export type Peeked = (StoredValue | Absent) & { readonly time?: WallMillis }
 export const PEEK: Verb<Peeked> = {
   operation: OPERATION.query,
   isWrite: false,
-  encode(writer, operation): void {
-    writer.u8(PEEK_QUERY)
-    encodeGet(writer, operation)
-  },
-  decode: (bytes, operation) => GET.decode(bytes, operation),
-}
-
-export const DATED_PEEK: Verb<Peeked> = {
-  ...PEEK,
   encode(writer, operation): void {
     writer.u8(DATED_PEEK_QUERY)
     encodeGet(writer, operation)

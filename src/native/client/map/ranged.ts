@@ -7,23 +7,19 @@ import { compareKeys } from '../../../base/key/key-order.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { RetryPorts } from '../../../call/retry.ts'
-import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import type { Page, ScanQuery } from '../../format/command/command.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import { askForChange } from '../route/nodes.ts'
 import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
 import { PAUSES } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
-import { CLEAR, clearRanges } from './clear.ts'
-import { DELETE } from './record.ts'
+import { clearRanges } from './clear.ts'
 import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type Pages, type RangePage, readPage } from './scan.ts'
 
 /** How long a watch that begins waits for the revision of a shard whose keys it does not watch. */
 const REVISION_MS: Millis = 1000
-const ALL: KeyRange = { from: '', until: '' }
 
 export class RangedMaps {
   readonly #router: Router
@@ -81,56 +77,7 @@ export class RangedMaps {
     await this.#afterWrites(map, options)
     await this.whenReady(options)
     const router = this.#router
-    if (router.sessions.level < LEVEL_0_4) return this.#clearWhole(map, options)
     return clearRanges(router, map, options, (round) => despiteMoves(router, options, round))
-  }
-
-  /** Shards of version 0.3.0 delete and count all keys that they have, also those that are moving. */
-  async #clearWhole(map: string, options: CallOptions): Promise<number> {
-    const parts = await despiteMoves(this.#router, options, () =>
-      Promise.all(
-        partsOf(this.#router.routes.ranges, { map, ...ALL }).map(async (part) => {
-          const place = { map, ...boundsOf(map, part), shard: part.shard }
-          return { ...place, revision: await this.#revision(place, options) }
-        }),
-      ),
-    )
-    const value = this.#router.bodies.write((writer) => writer.text(map))
-    const clear = async (shard: number): Promise<number> =>
-      (await this.#router.submit(new Operation(CLEAR, { map, shard, value }), options).catch(ignoreMoved))?.revision ??
-      0
-    return inSteps(async (step) => {
-      const counts = await allEnded([...new Set(parts.map(({ shard }) => shard))].map((shard) => step(clear(shard))))
-      for (const part of parts) {
-        const hasMoved = (await this.#revision(part, options).catch(ignoreMoved)) === undefined
-        if (hasMoved) counts.push(await this.#deleteOlder(part, options, step))
-      }
-      return counts.reduce((total, count) => total + count, 0)
-    })
-  }
-
-  /** Deletes the keys that have missed a `clear` because they moved: those that have not changed since `revision`. */
-  async #deleteOlder(
-    { map, from, until, revision }: WatchedPlace & { readonly revision: number },
-    options: CallOptions,
-    step: Step,
-  ): Promise<number> {
-    let count = 0
-    const all = { ...options, reverse: false, limit: Number.POSITIVE_INFINITY }
-    for await (const entries of this.scan(map, { from, until }, all)) {
-      const deletions = entries
-        .filter((entry) => entry.revision <= revision)
-        .map(async ({ key, revision: ifRevision }) => {
-          try {
-            await step(this.#router.submit(new Operation(DELETE, { map, key, ifRevision }), options))
-            count++
-          } catch (error) {
-            if (!isTroupeError(error, 'CONFLICT')) throw error
-          }
-        })
-      await allEnded(deletions)
-    }
-    return count
   }
 
   /** Resolves with the present revision of a shard; with undefined if the shard does not answer soon. */
@@ -188,10 +135,6 @@ export class RangedMaps {
     operation.ordered = this.#router.order.keysOf(map)
     return this.#router.submit(operation, options)
   }
-}
-
-function ignoreMoved(error: unknown): undefined {
-  if (!(error instanceof Moved)) throw error
 }
 
 /**

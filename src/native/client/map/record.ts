@@ -1,17 +1,8 @@
 /** The reads and writes of single keys. */
 
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import type {
-  Absent,
-  Accepted,
-  AckOptions,
-  ReadLevel,
-  Receipt,
-  StoredValue,
-  Written,
-} from '../../../contract/contract.ts'
+import type { Absent, Accepted, ReadLevel, Receipt, StoredValue, Written } from '../../../contract/contract.ts'
 import {
   COMMAND,
   decodeCommandReply,
@@ -149,13 +140,6 @@ export function onAll<Answer extends Accepted>(verb: Verb<Answer>): Verb<Answer>
       return { ...answer, receipt: { ...answer.receipt, copies: bytes.at(-1) ?? 1 } }
     },
   }
-}
-
-/** Adds the remedy to the refusal of a node of version 0.1.0, which names only the number of the operation. */
-export function explained(error: unknown, { ack }: AckOptions): unknown {
-  if (!isTroupeError(error, 'UNSUPPORTED')) return error
-  const message = `a node runs an older version, which does not know \`ack: '${ack}'\`: upgrade all nodes, or write without \`ack\``
-  return new TroupeError('UNSUPPORTED', message, { cause: error })
 }
 
 /** The greatest age that a read level allows; -1 for `'linearizable'`. */

@@ -5,7 +5,6 @@
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   CHANGES_PER_ROUND,
   type Change,
@@ -14,7 +13,6 @@ import {
   writeRegisterCall,
 } from '../../format/wire/register.ts'
 import { type LazyRequest, SendAgain } from '../route/operation.ts'
-import type { ClientSessions } from '../route/sessions.ts'
 
 /** For how many rounds a write may be under way. A late write is sent again with twice as many. */
 const FIRST_ROUNDS = 1024
@@ -34,15 +32,13 @@ export function waitWithin(leftMs: Millis): Millis {
 /** The rounds that a program knows. They stand for all registers, so the program keeps nothing for a key. */
 export class KnownRounds {
   readonly clock: Clock
-  readonly #sessions: Pick<ClientSessions, 'level'>
   /** The highest round in any answer. */
   #seen = 0
   /** The last round in which a write with an unknown outcome may happen. */
   #doubted = 0
 
-  constructor(clock: Clock, sessions: Pick<ClientSessions, 'level'>) {
+  constructor(clock: Clock) {
     this.clock = clock
-    this.#sessions = sessions
   }
 
   heard({ revision }: RegisterAnswer): void {
@@ -53,9 +49,8 @@ export class KnownRounds {
     this.#doubted = Math.max(this.#doubted, until)
   }
 
-  /** The rounds of a write that was late so many times; undefined if a node might not understand them. */
-  next(repeats: number): Rounds | undefined {
-    if (this.#sessions.level < LEVEL_0_4) return undefined
+  /** The rounds of a write that was late so many times. */
+  next(repeats: number): Rounds {
     const after = this.#doubted
     return { after, until: Math.max(this.#seen + FIRST_ROUNDS * 2 ** repeats, after + FEWEST_ROUNDS) }
   }
@@ -98,8 +93,7 @@ export class RegisterWrite implements LazyRequest {
   follow(earlier: LazyRequest | undefined): boolean {
     if (!(earlier instanceof RegisterWrite)) return false
     const rounds = earlier.#rounds
-    // A pipeline without rounds ends when the level has risen.
-    if (rounds === undefined ? this.#known.next(0) !== undefined : !this.#known.hasRoom(rounds)) return false
+    if (rounds === undefined || !this.#known.hasRoom(rounds)) return false
     this.#rounds = rounds
     return true
   }

@@ -45,7 +45,6 @@ function writeVerb(measured: Measured): Verb<RegisterAnswer> {
   return {
     operation: OPERATION.register,
     isForAnyNode: true,
-    needsLevel: true,
     isWrite: true,
     isSentOnce: true,
     encode: (writer, { request }) => request?.encode(writer),
@@ -76,7 +75,7 @@ export class NativeRegisters implements Registers {
 
   constructor(router: Router) {
     this.#router = router
-    this.#rounds = new KnownRounds(router.clock, router.sessions)
+    this.#rounds = new KnownRounds(router.clock)
   }
 
   async get(map: string, key: string, options: CallOptions): Promise<StoredValue | Absent> {

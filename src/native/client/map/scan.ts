@@ -72,7 +72,7 @@ export interface PageOptions extends ReadOptions {
 export function readPage(router: Router, shard: number, query: ScanQuery, options: PageOptions): Promise<Page> {
   const writer = new ByteWriter()
   if (options.isMigration === true) writer.u8(MIGRATION_QUERY.scan)
-  encodeScan(writer, { level: router.sessions.level, ...query })
+  encodeScan(writer, query)
   const maxAge = maxAgeOf(options.read)
   const verb = maxAge < 0 ? PAGE : LOCAL_PAGE
   const operation = new Operation(verb, { map: query.map, shard, value: writer.take(0), maxAge })

@@ -11,7 +11,6 @@ import {
   type Usage,
   type UsedKey,
 } from '../../format/command/key.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import { ASK, commandVerb } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
@@ -33,7 +32,7 @@ export async function trim(router: Router, map: string, limit: MapLimit, options
     const usageIn = (shard: number, count: number, hugeBytes: number): Promise<Usage> => {
       // Name the intervals, because one may move from a shard that has answered to one that has not.
       const intervals = parts.filter((part) => part.shard === shard)
-      const terms = router.sessions.level >= LEVEL_0_4 ? { hugeBytes, intervals, used: [] } : undefined
+      const terms = { hugeBytes, intervals, used: [] }
       return router.ask(ASK, shard, options, (writer) => encodeUsageQuery(writer, map, count, terms)).then(decodeUsage)
     }
     const usages = (count: number, hugeBytes: number): Promise<Usage[]> =>
@@ -52,10 +51,10 @@ export async function trim(router: Router, map: string, limit: MapLimit, options
   })
 }
 
-/** Tells the leaders of these stored keys that they were read. Nodes below level 5 cannot be told. */
+/** Tells the leaders of these stored keys that they were read. */
 export async function use(router: Router, map: string, keys: readonly string[], options: CallOptions): Promise<void> {
   await router.whenReady(options)
-  if (router.sessions.level < LEVEL_0_4 || (isRanged(map) && router.routes.ranges.length === 0)) return
+  if (isRanged(map) && router.routes.ranges.length === 0) return
   await despiteMoves(router, options, () => {
     const byShard = new Map<number, string[]>()
     for (const key of keys) {

@@ -3,7 +3,6 @@
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { LEVEL_0_3 } from '../../format/command/level.ts'
 import type { Router } from '../route/router.ts'
 import { askProgress } from './marking.ts'
 import { MigrationShards } from './shards.ts'
@@ -13,7 +12,6 @@ const POLL_MS: Millis = 10
 /** Other programs may fill the outboxes for ever, so only the commands from before this call count. */
 export async function catchUp(router: Router, options: CallOptions): Promise<void> {
   await router.whenReady(options)
-  if (router.sessions.level < LEVEL_0_3) return
   const shards = new MigrationShards(router)
   const emptied = async (shard: number): Promise<void> => {
     const first = await askProgress(shards, shard, options)

@@ -10,7 +10,6 @@ import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, ChangedPlaces, MovedKey, Place } from '../../../contract/contract.ts'
 import { decodeGetReply, encodeGet, type GetReply } from '../../format/command/command.ts'
-import { LEVEL_0_3 } from '../../format/command/level.ts'
 import { decodeShardChanges, FROM_NOW, MIGRATION_QUERY, type ShardChanges } from '../../format/command/migration.ts'
 import { intervalsOf } from '../../format/sharding/ranges.ts'
 import { scanSlots } from '../map/hash-ranges.ts'
@@ -28,7 +27,7 @@ const ALL = { from: '', until: '' }
 type Leased = ReadonlyMap<string, number>
 
 export async function* readKeys(shards: MigrationShards, map: string, call: CallOptions): AsyncGenerator<MovedKey[]> {
-  await shards.hashed(call)
+  await shards.router.whenReady(call)
   if (isRanged(map)) await shards.ranged.whenReady(call)
   const leased = await leasedKeys(shards, map, call)
   let page: MovedKey[] = []
@@ -59,7 +58,7 @@ export async function findKeys(
   options: CallOptions,
 ): Promise<readonly MovedKey[]> {
   checkInteger('the number of keys', places.length, 0, MOST_FOUND)
-  await shards.hashed(options)
+  await shards.router.whenReady(options)
   const { router } = shards
   const ranged = [...new Set(places.map(({ map }) => map))].filter(isRanged)
   if (ranged.length > 0) await shards.ranged.whenReady(options)
@@ -94,7 +93,7 @@ async function findIn(shards: MigrationShards, { shard, places, found }: Search,
       const start = writer.length
       for (const place of rest) {
         if (writer.length - start > PAGE_BYTES) return
-        encodeGet(query, { level: LEVEL_0_3, map: place.map, key: keyIn(place) })
+        encodeGet(query, { map: place.map, key: keyIn(place) })
         writer.blob(query.lend())
       }
     })
@@ -136,7 +135,7 @@ export async function readChanges(
   options: CallOptions,
 ): Promise<ChangedPlaces> {
   const known = since === undefined ? undefined : readPosition(since)
-  await shards.hashed(options)
+  await shards.router.whenReady(options)
   const { router } = shards
   const ask = async (shard: number): Promise<readonly [number, ShardChanges]> => {
     const answer = await shards.ask(MIGRATION_QUERY.changes, shard, options, (writer) => {

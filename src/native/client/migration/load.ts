@@ -32,7 +32,6 @@ import { encodeTopicConfigure, GROUP_MAP, TOPIC_COMMAND } from '../../format/com
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
 import { despiteMoves } from '../map/ranged.ts'
 import type { Content, Destination, LargePayloads } from '../queue/large.ts'
-import { rulesAt } from '../queue/rules.ts'
 import { commandVerb, type Done } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
@@ -163,7 +162,7 @@ export class Load {
     else if (item.type === 'record') this.#add(router.shardOf(item.topic, String(item.partition)), [recordPart(item)])
     else if (item.type === 'partition') this.#partition(item)
     else if (item.type === 'group')
-      this.#add(router.shardOf(GROUP_MAP, `${item.topic}/${item.group}`), groupParts(item, router.sessions.level))
+      this.#add(router.shardOf(GROUP_MAP, `${item.topic}/${item.group}`), groupParts(item))
     else if (item.type === 'unlock') this.#addToAll([{ kind: LOAD_PART.unlock, encode(): void {} }])
     else {
       const { map, key } = placeOfLock(item.name)
@@ -181,9 +180,8 @@ export class Load {
   #queue({ name, rules, isPaused, pausedKeys = [] }: MovedQueue): void {
     this.#singles.set(name, rules?.single === true)
     this.#addToAll([namePart(LOAD_PART.dropQueue, name)])
-    const known = rules && rulesAt(this.#router.sessions.level, rules)
-    if (known !== undefined)
-      this.#addToAll([{ kind: QUEUE_COMMAND.configure, encode: (writer) => encodeConfigure(writer, name, known) }])
+    if (rules !== undefined)
+      this.#addToAll([{ kind: QUEUE_COMMAND.configure, encode: (writer) => encodeConfigure(writer, name, rules) }])
     this.#addToAll([{ kind: QUEUE_COMMAND.pause, encode: (writer) => encodePause(writer, name, isPaused) }])
     for (const key of pausedKeys)
       this.#addToAll([{ kind: QUEUE_COMMAND.pause, encode: (writer) => encodePause(writer, name, true, key) }])

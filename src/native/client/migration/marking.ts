@@ -9,7 +9,6 @@ import { pause } from '../../../call/pause.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, PauseOptions } from '../../../contract/contract.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   isSubject,
   MARK_LIMITS,
@@ -18,8 +17,8 @@ import {
   MIGRATION_QUERY,
   writeMarking,
 } from '../../format/command/migration.ts'
-import { encodePause, QUEUE_COMMAND } from '../../format/command/queue.ts'
-import { commandVerb, encodeValue, idempotentVerb, strictVerb } from '../route/body.ts'
+import { encodePause } from '../../format/command/queue.ts'
+import { commandVerb, encodeValue, idempotentVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import type { MigrationShards } from './shards.ts'
 
@@ -34,8 +33,7 @@ const MARK = idempotentVerb(MIGRATION_COMMAND.mark, encodeValue, (bytes): void =
   if (status !== 'ok') throw refusal(status, revision)
 })
 
-const PAUSE = strictVerb(commandVerb(MIGRATION_COMMAND.pause))
-const PLAIN_PAUSE = commandVerb(QUEUE_COMMAND.pause)
+const PAUSE = commandVerb(MIGRATION_COMMAND.pause)
 
 /** The answer to the query `progress`. */
 interface Progress {
@@ -49,7 +47,7 @@ interface Progress {
 export async function markAll(shards: MigrationShards, marking: Marking, options: CallOptions): Promise<void> {
   checkMarking(marking)
   const { subjects, mark } = marking
-  const [first = 0, ...others] = await shards.hashed(options)
+  const [first = 0, ...others] = await shards.router.whenReady(options)
   const isEngine = subjects.includes('engine')
   // Later range shards get the mark with their keys. The first one has nobody to get it from, so it must exist now.
   if (isEngine) await shards.ranged.whenReady(options)
@@ -66,7 +64,6 @@ export async function markAll(shards: MigrationShards, marking: Marking, options
   if (mark.state !== 'open') await drain(shards, isEngine, options)
 }
 
-/** Nothing fences the pause until all nodes run version 0.4.0. */
 export async function pauseAll(
   shards: MigrationShards,
   queue: string,
@@ -74,12 +71,11 @@ export async function pauseAll(
   options: PauseOptions,
 ): Promise<void> {
   const { router } = shards
-  const hashed = await shards.hashed(options)
-  const isFenced = router.sessions.level >= LEVEL_0_4
+  const hashed = await router.whenReady(options)
   const pauseIn = (shard: number): Promise<unknown> =>
-    router.ask(isFenced ? PAUSE : PLAIN_PAUSE, shard, options, (writer) => {
-      if (isFenced) writer.text(options.subject)
-      if (isFenced) writer.u53(options.step)
+    router.ask(PAUSE, shard, options, (writer) => {
+      writer.text(options.subject)
+      writer.u53(options.step)
       encodePause(writer, queue, isPaused)
     })
   await allEnded(hashed.map(pauseIn)).catch((error: unknown) => {

@@ -42,7 +42,7 @@ const QUEUES: Listing<MovedQueue> = {
 
 export async function readQueues(shards: MigrationShards, options: CallOptions): Promise<readonly MovedQueue[]> {
   const queues = new Map<string, MovedQueue>()
-  for (const queue of await shards.list(QUEUES, await shards.hashed(options), options)) {
+  for (const queue of await shards.list(QUEUES, await shards.router.whenReady(options), options)) {
     const { rules = queue.rules, isPaused = false } = queues.get(queue.name) ?? {}
     queues.set(queue.name, { ...queue, rules, isPaused: isPaused || queue.isPaused })
   }
@@ -84,7 +84,7 @@ export class QueueReader {
 
   /** Asks all shards for their next page at once. The messages of a key are in one shard. */
   async *pages(): AsyncGenerator<readonly (MovedMessage | MovedWindow)[]> {
-    const shards = await this.#ports.shards.hashed(this.#options)
+    const shards = await this.#ports.shards.router.whenReady(this.#options)
     for (let open = shards.map((shard) => ({ shard, after: 0 })); open.length > 0; ) {
       const pages = await Promise.all(open.map(({ shard, after }) => this.#page(shard, after)))
       for (const { shard, messages } of pages) yield* this.#withPayloads(messages, shard)

@@ -59,7 +59,7 @@ export class NativeMigration implements Migration {
   }
 
   async marks(options: CallOptions): Promise<ReadonlyMap<MarkSubject, MigrationMark>> {
-    const markings = await this.#shards.list(MARKS, (await this.#shards.hashed(options)).slice(0, 1), options)
+    const markings = await this.#shards.list(MARKS, (await this.#shards.router.whenReady(options)).slice(0, 1), options)
     return new Map(markings.flatMap(({ subjects, mark }) => subjects.map((subject) => [subject, mark] as const)))
   }
 
@@ -92,7 +92,7 @@ export class NativeMigration implements Migration {
   }
 
   async expiry(topic: string, group: string, options: CallOptions): Promise<Millis | undefined> {
-    await this.#shards.hashed(options)
+    await this.#shards.router.whenReady(options)
     const shard = this.#shards.router.shardOf(GROUP_MAP, `${topic}/${group}`)
     const answer = await this.#shards.ask(TOPIC_QUERY.group, shard, options, (writer) =>
       encodeGroup(writer, topic, group),
@@ -103,11 +103,11 @@ export class NativeMigration implements Migration {
   }
 
   async holds(options: CallOptions): Promise<readonly MovedHold[]> {
-    return this.#shards.list(HOLDS, await this.#shards.hashed(options), options)
+    return this.#shards.list(HOLDS, await this.#shards.router.whenReady(options), options)
   }
 
   async highest(options: CallOptions): Promise<bigint> {
-    await this.#shards.hashed(options)
+    await this.#shards.router.whenReady(options)
     const all = await Promise.all(this.#shards.all.map((shard) => askProgress(this.#shards, shard, options)))
     return BigInt(Math.max(...all.map(({ revision }) => revision)))
   }
@@ -115,7 +115,7 @@ export class NativeMigration implements Migration {
   async load(items: readonly MovedItem[], options: CallOptions & { readonly step: number }): Promise<void> {
     checkInteger('the number of items', items.length, 0, MOST_ITEMS)
     checkInteger('step', options.step, 1, Number.MAX_SAFE_INTEGER)
-    await this.#shards.hashed(options)
+    await this.#shards.router.whenReady(options)
     await new Load(this.#ports(), options).run(items)
   }
 }

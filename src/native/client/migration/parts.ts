@@ -17,7 +17,6 @@ import { writeOutcome } from '../../format/command/child-loss.ts'
 import { COMMAND, encodeDelete } from '../../format/command/command.ts'
 import { encodeWrite, kindOfWrite, lifetimeOf } from '../../format/command/key.ts'
 import { encodeAcquire, encodeGrant, LEASE_COMMAND } from '../../format/command/lease.ts'
-import { LEVEL_0_4, type Level } from '../../format/command/level.ts'
 import { HIGHEST_FLOOR, LOAD_PART } from '../../format/command/migration.ts'
 import { writeMessageState } from '../../format/command/moved-message.ts'
 import { type ChildName, DEATHS, encodeBody } from '../../format/command/queue.ts'
@@ -165,14 +164,14 @@ export function partitionPart({ topic, partition, first, end }: Omit<ItemOf<'par
 }
 
 /** Only a group without members takes an operator's commits. So the group is deleted first, and its members join again. */
-export function groupParts({ topic, group, offsets, expires }: ItemOf<'group'>, level: Level): readonly Part[] {
+export function groupParts({ topic, group, offsets, expires }: ItemOf<'group'>): readonly Part[] {
   const commits = offsets.map((given, partition): Part => {
     const commit = { topic, group, partition, offset: counted('an offset', given), lease: 0, generation: 0 }
     return { kind: TOPIC_COMMAND.commit, encode: (writer) => encodeCommit(writer, commit) }
   })
   const encode = (writer: ByteWriter): void => encodeGroupDelete(writer, { topic, group }, MEMBERS.renew)
   const parts = [{ kind: TOPIC_COMMAND.groupDelete, encode }, ...commits]
-  if (expires === undefined || commits.length === 0 || level < LEVEL_0_4) return parts
+  if (expires === undefined || commits.length === 0) return parts
   const keep = (writer: ByteWriter): void => encodeGroupKeep(writer, { topic, group, lease: 0 }, Math.ceil(expires))
   return [...parts, { kind: TOPIC_COMMAND.groupKeep, encode: keep }]
 }

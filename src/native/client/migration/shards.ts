@@ -3,9 +3,7 @@
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { tooOld } from '../../../contract/errors.ts'
 import { ANSWER_HEAD_BYTES, encodeMaps } from '../../format/command/command.ts'
-import { LEVEL_0_3 } from '../../format/command/level.ts'
 import { intervalsOf } from '../../format/sharding/ranges.ts'
 import { despiteMoves, RangedMaps } from '../map/ranged.ts'
 import { ASK, type Encode } from '../route/body.ts'
@@ -26,13 +24,6 @@ export class MigrationShards {
   constructor(router: Router) {
     this.router = router
     this.ranged = new RangedMaps(router)
-  }
-
-  /** Resolves with the hash shards. Rejects with `VERSION_SKEW` unless all nodes can migrate. */
-  async hashed(options: CallOptions): Promise<readonly number[]> {
-    const shards = await this.router.whenReady(options)
-    if (this.router.sessions.level >= LEVEL_0_3) return shards
-    throw tooOld('can migrate', '0.3.0', 'VERSION_SKEW')
   }
 
   /** The hash shards, and the range shards that own keys or have owned some. */

@@ -22,7 +22,7 @@ export class NativePeer implements Peer {
   route: number | undefined
   /** Ends the session if no new route comes in time. */
   dropTimer: Timer | undefined
-  /** The peer's last greeting in this session. Programs before version 0.3.0 send none. */
+  /** The peer's last greeting in this session. */
   greeting: Greeting | undefined
   readonly #session: number
   readonly #write: (type: number, to: number, content: Uint8Array) => void

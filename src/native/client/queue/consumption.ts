@@ -432,8 +432,6 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
   /** Whether the leader checks claims and wants to know which handlers begin. */
   #isHeard = false
   #isEnded = false
-  /** Whether messages were claimed, and the leader has not said yet that it checks claims. */
-  #isClaiming = false
   /** Tokens of the messages whose handlers begin in this turn of the event loop. */
   #startedTokens: number[] = []
   /**
@@ -496,7 +494,6 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
       return { token, id, attempt, begunMs: Math.round(now - begunAt) }
     })
     const claims = this.#begins ? claimed : undefined
-    this.#isClaiming = claimed.length > 0
     const consumption = this.#consumption.id
     writeConsumeRequest(writer, { queue, consumer, consumption, credit, claims, isolates, serial: ++this.#requests })
   }
@@ -506,12 +503,8 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
     const signal = readSignal(bytes)
     if (signal === 'claims-follow') {
       this.#isHeard = true
-      this.#isClaiming = false
       return
     }
-    // A leader of version 0.1.0 ignores claims and has delivered the messages again.
-    if (this.#isClaiming) this.#lose(() => true)
-    this.#isClaiming = false
     if (signal === 'more-wait') this.#consumption.needsCredit(this, priorityOf(bytes))
     else if (signal === 'none-waits') this.#consumption.hasSpareCredit(this)
     else if (signal === 'all-sent') this.#served()
@@ -585,7 +578,7 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
   lost(refusal?: TroupeError): void {
     this.#isHeard = false
     if (refusal?.code === 'MIGRATED') this.#consumption.feed.fail(refusal)
-    this.#lose((message) => !message.isBegun)
+    this.#lose((message) => !(this.#begins && message.isBegun))
   }
 
   settling(): void {

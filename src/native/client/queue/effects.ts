@@ -20,7 +20,6 @@ import { placeFrom } from '../../../contract/convention/spread.ts'
 import { partitionOf } from '../../../contract/convention/topic.ts'
 import { checkChildResult } from '../../../contract/errors.ts'
 import type { Order } from '../../format/command/intent.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   encodeArrive,
   encodeMessageId,
@@ -36,7 +35,7 @@ import { isKeyEffect, type KeyEffect, stored } from '../commit/keys.ts'
 import { changePart } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
-import { type Sender, sendCommand, skewOf } from './sending.ts'
+import { type Sender, sendCommand } from './sending.ts'
 
 export interface EffectPorts {
   readonly router: Router
@@ -146,7 +145,7 @@ export class EffectParts {
     } = await (effect.type === 'send'
       ? this.#addressMessage(effect, home, options)
       : this.#addressRecord(effect, number, options))
-    const isHeld = order !== undefined && this.#ports.router.sessions.level >= LEVEL_0_4
+    const isHeld = order !== undefined
     if (isHeld) messages.push({ shard, part, order })
     if (shard === home) parts.push(part)
     else if (!isHeld) parts.push(emitPart(shard, part))
@@ -158,8 +157,6 @@ export class EffectParts {
     options: CallOptions,
   ): Promise<Addressed> {
     const queue = await this.#ports.rules.current(name, options)
-    const skew = skewOf(this.#ports.router, message)
-    if (skew !== undefined) throw skew
     const { key } = message
     const encode = (writer: ByteWriter): void => encodeSend(writer, sendCommand(queue, message))
     const isAnywhere = key === '' && message.deduplication === undefined && !queue.rules.single

@@ -3,7 +3,7 @@
 import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, PARENT_HEADER } from '../../../base/binary/headers.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { TroupeError } from '../../../base/error.ts'
 import { CHILDREN_LIMIT } from '../../../base/limit.ts'
 import { randomId } from '../../../base/random.ts'
 import type { CallOptions, EndOfChild, OutgoingFlow, OutgoingMessage } from '../../../contract/contract.ts'
@@ -26,7 +26,7 @@ import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { type Draft, type EffectParts, orderOf } from './effects.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
-import { sendCommand, skewOf } from './sending.ts'
+import { sendCommand } from './sending.ts'
 
 /** The flow exists already, and nothing of this one was sent. It ends a commit like an error, but the call succeeds. */
 class Exists {
@@ -45,19 +45,6 @@ const START: Verb<Done | Exists> = {
     if (status !== 'conflict') return TRANSACTION.decode(bytes, operation as Operation<never>)
     return new Exists({ status: 'duplicate', revision, shard: operation.shard, receipt: operation.receipt })
   },
-}
-/** How long the deduplication id of a child counts on old clusters, where a repeated flow sends its children twice. */
-const WINDOW_MS = 300_000
-
-/** How a flow is sent. That depends on the level that the members have agreed on. */
-interface Way {
-  readonly verb: Verb<Done | Exists>
-  readonly kind: number
-  /** The name by which children refer to the flow. */
-  readonly name: string
-  /** The prefix of the children's deduplication ids, which spread the children over the shards. */
-  readonly ids: string
-  readonly window: number
 }
 
 export interface FlowPorts {
@@ -79,23 +66,9 @@ export class Flows {
     checkInteger('the number of children', children.length, 1, CHILDREN_LIMIT)
     await router.whenReady(options)
     const queue = await this.#ports.rules.current(flow.queue, options)
-    const skew = skewOf(router, message)
-    if (skew !== undefined) throw skew
     const key = flow.isUnnamed === true ? this.#working(queue.name, flow.name) : flow.name
     const shard = router.shardOf(queue.name, queue.rules.single ? '' : message.key === '' ? key : message.key)
-    const place = { queue, shard }
-    const instance = randomId(router.random)
-    // A random part tells this flow's children from those of an earlier flow of this name.
-    const name = `${flow.name}\0${instance}`
-    const start = { verb: START, kind: QUEUE_COMMAND.startFlow, name, ids: `${instance}`, window: 0 }
-    try {
-      return await this.#submit(flow, place, start, options)
-    } catch (error) {
-      // On `UNSUPPORTED`, not all members of the cluster can execute `startFlow` yet.
-      if (!isTroupeError(error, 'UNSUPPORTED') || children.some(({ ifDead = 'wait' }) => ifDead !== 'wait')) throw error
-      const old = { verb: TRANSACTION, kind: QUEUE_COMMAND.sendFlow, name: flow.name, window: WINDOW_MS }
-      return this.#submit(flow, place, { ...old, ids: `${queue.name}/${flow.name}` }, options)
-    }
+    return this.#submit(flow, queue, shard, options)
   }
 
   /** Returns this random key, or a similar one if its shard is down. */
@@ -104,20 +77,19 @@ export class Flows {
     return nameFrom(key, (each) => router.isDown(router.shardOf(queue, each)))
   }
 
-  async #submit(
-    flow: OutgoingFlow,
-    { queue, shard }: { readonly queue: RuledQueue; readonly shard: number },
-    { verb, kind, name, ids, window }: Way,
-    options: CallOptions,
-  ): Promise<Done> {
+  async #submit(flow: OutgoingFlow, queue: RuledQueue, shard: number, options: CallOptions): Promise<Done> {
     const { router, rules, effects } = this.#ports
+    const instance = randomId(router.random)
+    // A random part tells this flow's children from those of an earlier flow of this name.
+    const name = `${flow.name}\0${instance}`
     // The children are added in their order, so their queues are prepared together before that.
     await Promise.all(flow.children.map((child) => rules.current(child.queue, options)))
     const draft: Draft = { home: shard, parts: [], messages: [] }
     for (const [at, child] of flow.children.entries()) {
       const header = headerOf({ shard, queue: queue.name, flow: name, child: at, ifDead: child.ifDead })
-      const id = window === 0 ? this.#working(child.queue.name, `${ids}#${at}`) : `${ids}#${at}`
-      const deduplication = child.message.deduplication ?? { id, mode: 'drop', window }
+      // The deduplication ids spread the children over the shards.
+      const id = this.#working(child.queue.name, `${instance}#${at}`)
+      const deduplication = child.message.deduplication ?? { id, mode: 'drop', window: 0 }
       const message = { ...child.message, headers: headersOf(child.message, header), deduplication }
       await effects.addSent(draft, { type: 'send', queue: child.queue, message }, at, options)
     }
@@ -125,11 +97,11 @@ export class Flows {
       encodeFlowHead(writer, queue.name, name, flow.children.length)
       encodeContent(writer, sendCommand(queue, flow.message))
     }
-    const [part, order] = [{ kind, encode }, orderOf(queue, flow.message.key)]
+    const [part, order] = [{ kind: QUEUE_COMMAND.startFlow, encode }, orderOf(queue, flow.message.key)]
     draft.parts.push(part)
     if (order !== undefined) draft.messages.push({ shard, part, order })
     const submit = async (parts: readonly Part[], call: CallOptions): Promise<Done> => {
-      const answer = await router.submit(new Operation(verb, { shard, value: router.bodies.transaction(parts) }), call)
+      const answer = await router.submit(new Operation(START, { shard, value: router.bodies.transaction(parts) }), call)
       if (answer instanceof Exists) throw answer
       return answer
     }

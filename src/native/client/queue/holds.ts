@@ -3,8 +3,6 @@
 import type { Millis } from '../../../base/time.ts'
 import { Once } from '../../../call/once.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { tooOld } from '../../../contract/errors.ts'
-import { LEVEL_0_5 } from '../../format/command/level.ts'
 import { encodeHold, QUEUE_COMMAND } from '../../format/command/queue.ts'
 import { commandVerb } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
@@ -25,7 +23,6 @@ export class Holds {
   /** Holds a key in the shard of its message, or with `''` the queue in all shards. */
   async hold({ queue, shard: own }: { queue: string; shard: number }, key: string, duration: Millis): Promise<void> {
     const router = this.#router
-    if (router.sessions.level < LEVEL_0_5) throw tooOld('slows a queue down', '0.5.0')
     const ask = (shard: number, options: CallOptions): Promise<object> =>
       this.#commands.refresh(`${shard} ${duration} ${queue} ${key}`, () =>
         router.ask(HOLD, shard, options, (writer) => encodeHold(writer, queue, key, Math.ceil(duration))),

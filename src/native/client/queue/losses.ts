@@ -57,8 +57,7 @@ async function tell(lost: readonly Begun[], notes: Notes, router: Router): Promi
     const answer = await router.submit(new Operation(LOST, { shard, value }), { timeout: ATTEMPT_MS })
     isOver = (at) => answer[at] === 1
   } catch (error) {
-    // Any other error than an outage is final, such as that of an earlier version, which cannot count the attempts.
-    // `CLOSED` also gets here, but `forget` does nothing once the notes are closed.
+    // Any other error than an outage is final. `CLOSED` also gets here, but `forget` does nothing once the notes are closed.
     const isFinal = !isOutage(error)
     isOver = () => isFinal
   }

@@ -28,7 +28,7 @@ import type {
 import { mergeConsumers, messageId, movedMessage, readMessageId } from '../../../contract/convention/message.ts'
 import { checkUnused, movedBeyondTtl, removedMessage, tooOld } from '../../../contract/errors.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
-import { LEVEL_0_3, LEVEL_0_5, LEVEL_0_6 } from '../../format/command/level.ts'
+import { LEVEL_0_6 } from '../../format/command/level.ts'
 import {
   decodeInspect,
   decodePeek,
@@ -215,11 +215,10 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   ): AsyncIterable<InspectedMessage> {
     const groups = await this.#router.whenReady(options)
     const begin = last === undefined ? { shard: 0, number: 0 } : readMessageId(last, groups.length)
-    const known = this.#router.sessions.level >= LEVEL_0_5 ? key : undefined
     let left = limit
     for (let { shard } = begin; shard < groups.length; shard++) {
       for (let after = shard === begin.shard ? begin.number : 0; left > 0; ) {
-        const page = { after, limit: Math.min(left, PAGE_LIMIT), key: known }
+        const page = { after, limit: Math.min(left, PAGE_LIMIT), key }
         const value = this.#router.bodies.write((writer) => encodePeek(writer, queue, state, page))
         const messages = decodePeek(await this.#router.submit(new Operation(ASK, { shard, value }), options))
         for (const message of messages) yield present(message, shard)
@@ -383,7 +382,6 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
 
   async reportDeaths(notices: NamedQueue, options: CallOptions): Promise<void> {
     await this.#router.whenReady(options)
-    if (this.#router.sessions.level < LEVEL_0_3) throw tooOld('reports deaths', '0.3.0', 'VERSION_SKEW')
     await this.#rules.prepare(notices, options)
   }
 
@@ -463,8 +461,6 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   }
 
   async #stats(queue: string, options: CallOptions, key?: string): Promise<readonly StatsAnswer[]> {
-    if (key !== undefined) await this.#router.whenReady(options)
-    if (key !== undefined && this.#router.sessions.level < LEVEL_0_5) throw tooOld('counts and purges by key', '0.5.0')
     const query = this.#router.bodies.write((writer) => encodeStats(writer, queue, key))
     return (await this.#everywhere(ASK, query, options)).map(decodeStats)
   }

@@ -4,7 +4,6 @@ import { required } from '../../../base/assert.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, NamedQueue, QueueRules } from '../../../contract/contract.ts'
 import { placeFrom } from '../../../contract/convention/spread.ts'
-import { LEVEL_0_2, LEVEL_0_5 } from '../../format/command/level.ts'
 import {
   decodeSettingsAnswer,
   encodeConfigure,
@@ -58,8 +57,6 @@ export class QueueRuleBook {
   readonly #router: Router
   readonly #book: RuleBook<QueueRules>
   readonly #learnt = new Map<string, Learnt>()
-  /** The rules of a definition without those that a cluster of this level does not know. */
-  readonly #reduced = new WeakMap<QueueRules, { readonly level: number; readonly rules: QueueRules }>()
   /** The queues that are limited to one shard, with the time at which that was read. */
   readonly #singles = new Map<string, Millis>()
   /**
@@ -79,7 +76,7 @@ export class QueueRuleBook {
   }
 
   #stored(queue: NamedQueue): RuledQueue | undefined {
-    if (hasRules(queue)) return this.#book.has(queue.name, this.#knownTo(queue.rules)) ? queue : undefined
+    if (hasRules(queue)) return this.#book.has(queue.name, queue.rules) ? queue : undefined
     const learnt = this.#learnt.get(queue.name)
     return learnt !== undefined && learnt.waiting === 0 && this.#isFresh(learnt) ? learnt.queue : undefined
   }
@@ -145,27 +142,10 @@ export class QueueRuleBook {
   async #obtain(queue: NamedQueue, options: CallOptions): Promise<RuledQueue> {
     if (!hasRules(queue)) return this.#learn(queue.name, options)
     const { name, rules } = queue
-    // The level of the cluster is known only when the router is ready.
-    if ((rules.attemptMs ?? rules.keyLimit) !== undefined) await this.#router.whenReady(options)
-    await this.#book.publish(name, this.#knownTo(rules), options)
+    await this.#book.publish(name, rules, options)
     // Forget the rules that were read earlier, because they may be outdated now.
     this.#learnt.delete(name)
     return { name, rules }
-  }
-
-  /**
-   * The rules as the cluster can read them. A cluster that is being upgraded gets no time limit of attempts, or no limit
-   * of keys, yet. Once it is upgraded, the next call sends the whole rules.
-   */
-  #knownTo(rules: QueueRules): QueueRules {
-    if ((rules.attemptMs ?? rules.keyLimit) === undefined) return rules
-    const { level } = this.#router.sessions
-    if (level >= (rules.keyLimit === undefined ? LEVEL_0_2 : LEVEL_0_5)) return rules
-    const known = this.#reduced.get(rules)
-    if (known?.level === level) return known.rules
-    const reduced = rulesAt(level, rules)
-    this.#reduced.set(rules, { level, rules: reduced })
-    return reduced
   }
 
   /**
@@ -227,11 +207,4 @@ export class QueueRuleBook {
     if (learnt.queue.rules.single) this.#noteSingle(name)
     else this.#singles.delete(name)
   }
-}
-
-/** Leaves out the rules that a cluster of this level would refuse. */
-export function rulesAt(level: number, rules: QueueRules): QueueRules {
-  if (level >= LEVEL_0_5) return rules
-  const { attemptMs, keyLimit: _, ...first } = rules
-  return attemptMs === undefined || level < LEVEL_0_2 ? first : { ...first, attemptMs }
 }

@@ -2,7 +2,6 @@
 
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { decodeHeaders, encodeHeaders } from '../../../base/binary/headers.ts'
-import { isCalendar } from '../../../base/calendar/calendar.ts'
 import { CronTimes } from '../../../base/calendar/cron.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type { CallOptions, NamedQueue, ScheduleRule, ScheduleStatus, Schedules } from '../../../contract/contract.ts'
@@ -12,7 +11,6 @@ import {
   encodeScheduleName,
   encodeSchedulePause,
   encodeSchedulePut,
-  encodeScheduleSet,
   firingId,
   SCHEDULE_COMMAND,
   SCHEDULE_QUERY,
@@ -27,7 +25,6 @@ import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import type { QueueRuleBook } from './rules.ts'
 
-const SET = commandVerb(SCHEDULE_COMMAND.scheduleSet)
 const PUT = commandVerb(SCHEDULE_COMMAND.schedulePut)
 const REMOVE = commandVerb(SCHEDULE_COMMAND.scheduleRemove)
 const PAUSE = commandVerb(SCHEDULE_COMMAND.schedulePause)
@@ -56,11 +53,8 @@ export class NativeSchedules implements Schedules {
     const shards = [this.#router.shardOf(name, id), this.#router.shardOf(name, '')]
     const [shard = 0, other = 0] = rules.single ? shards.reverse() : shards
     const before = other === shard ? undefined : await this.#look(schedule, other, options)
-    // Nodes of version 0.1.0 know neither `overlap` nor calendars, and must refuse them.
-    const isExtended = definition.overlap !== 'queue' || isCalendar(definition.spec)
-    const encode = isExtended ? encodeSchedulePut : encodeScheduleSet
-    const value = this.#router.bodies.write((writer) => encode(writer, schedule, definition))
-    const set = this.#router.submit(new Operation(isExtended ? PUT : SET, { shard, value }), options)
+    const value = this.#router.bodies.write((writer) => encodeSchedulePut(writer, schedule, definition))
+    const set = this.#router.submit(new Operation(PUT, { shard, value }), options)
     if (before === undefined) {
       await set
       return

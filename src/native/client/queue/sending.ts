@@ -2,19 +2,16 @@
 
 import { Backoff } from '../../../base/backoff.ts'
 import { ByteReader, type ByteWriter, NO_BYTES } from '../../../base/binary/bytes.ts'
-import { MAX_ATTEMPTS_HEADER } from '../../../base/binary/headers.ts'
-import { isTroupeError, type TroupeError } from '../../../base/error.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { rejecting } from '../../../call/caller-stack.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Sent } from '../../../contract/contract.ts'
 import { messageId } from '../../../contract/convention/message.ts'
 import { Spread } from '../../../contract/convention/spread.ts'
-import { tooOld } from '../../../contract/errors.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { encodeFurtherSend } from '../../format/command/bundle.ts'
 import { COMMAND, STATUS } from '../../format/command/command.ts'
-import { LEVEL_0_2, LEVEL_0_3 } from '../../format/command/level.ts'
 import {
   encodeBody,
   encodeContent,
@@ -97,8 +94,6 @@ export class Sender {
   }
 
   #begin(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
-    const skew = skewOf(this.#ports.router, message)
-    if (skew !== undefined) return Promise.reject(skew)
     const { router, large } = this.#ports
     const isLarge = large.isLarge(message)
     const isKeyed = message.key !== '' && queue.rules.order !== 'none'
@@ -223,7 +218,7 @@ export class Sender {
       return router.submit(large, options)
     }
     const shard = this.shardOf(queue, message)
-    const isSpread = router.sessions.level >= LEVEL_0_2 && !this.isSingle(queue)
+    const isSpread = !this.isSingle(queue)
     const isPlain = isSpread && hasNoOptions(message)
     if (isPlain && mayBundle(queue, message) && router.bundler.takes(options))
       return this.#bundle({ queue: queue.name, shard, timeout: options.timeout }, message)
@@ -328,13 +323,6 @@ function sendAgain(
 
 export function sentOf({ status, revision, shard, receipt }: Done): Sent {
   return { id: messageId(shard, revision), isDuplicate: status === 'duplicate', receipt }
-}
-
-/** Returns the error for a message with options that some nodes of the cluster would ignore. */
-export function skewOf({ sessions }: Router, { headers, deduplication }: OutgoingMessage): TroupeError | undefined {
-  if (sessions.level >= LEVEL_0_3) return undefined
-  if (headers[MAX_ATTEMPTS_HEADER] === undefined && deduplication?.maxDelay === undefined) return undefined
-  return tooOld('takes messages with `maxAttempts` or `maxDelay`', '0.3.0')
 }
 
 /** A queue with a lower `limit` is often full. It would then get each bundle twice: whole, and message by message. */

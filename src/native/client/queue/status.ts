@@ -1,7 +1,6 @@
 /** Reads the state of queues from all shards: their numbers, their consumers, and the messages that these hold. */
 
 import { malformed } from '../../../base/binary/bytes.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type {
   CallOptions,
   ConsumerStatus,
@@ -110,29 +109,20 @@ export async function askHeld(
   }))
 }
 
-/** Finds the holder of one message. Undefined if nobody holds it, or if a leader of version 0.1.0 cannot tell. */
+/** Finds the holder of one message. Undefined if nobody holds it. */
 export async function askHolder(
   router: Router,
   { queue, shard, number }: { readonly queue: string; readonly shard: number; readonly number: number },
   options: CallOptions,
 ): Promise<MessageHolder | undefined> {
-  try {
-    const [held] = await askHeld(router, { queue, shard }, { after: number - 1, limit: 1 }, options)
-    return held?.number === number ? held.holder : undefined
-  } catch (error) {
-    if (isTroupeError(error, 'UNSUPPORTED')) return undefined
-    throw error
-  }
+  const [held] = await askHeld(router, { queue, shard }, { after: number - 1, limit: 1 }, options)
+  return held?.number === number ? held.holder : undefined
 }
 
-/** Reads the answer of a leader. A leader of version 0.1.0 answers with consumers instead of messages. */
 function readHeld(bytes: Uint8Array): readonly HeldFacts[] {
   const facts = readJson(bytes, 'a list of held messages')
   if (Array.isArray(facts) && facts.every(isHeld)) return facts
-  throw new TroupeError(
-    'UNSUPPORTED',
-    'a node with an older version cannot list the messages that workers are handling: upgrade all nodes',
-  )
+  throw malformed('a list of held messages must name the id and the attempt of each')
 }
 
 function isHeld(facts: unknown): facts is HeldFacts {

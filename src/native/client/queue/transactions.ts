@@ -30,15 +30,14 @@ import { placeFrom } from '../../../contract/convention/spread.ts'
 import { COMMAND, encodeSet } from '../../format/command/command.ts'
 import { lifetimeOf } from '../../format/command/key.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/lease.ts'
-import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_5 } from '../../format/command/level.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
-import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
+import { beginPart, endPart, PARTS_LIMIT } from '../../format/command/transaction.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import type { Decide } from '../commit/commits.ts'
 import { writeFenced } from '../commit/guarded.ts'
 import { delegatedWrite, isKeyEffect, stored, WRITE } from '../commit/keys.ts'
 import { isOfOneTenant, RangedCommits } from '../commit/ranged.ts'
-import { checkRangeLevel, withRangeParts } from '../commit/ranges.ts'
+import { withRangeParts } from '../commit/ranges.ts'
 import { Snapshots } from '../commit/reads.ts'
 import { Deadline } from '../commit/requests.ts'
 import { NativeTurn } from '../commit/turn.ts'
@@ -132,10 +131,8 @@ export class NativeTransactions implements Transactions {
     return this.#effects.commits.reserve(keys, holdMs, options)
   }
 
-  async *scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
-    await this.#router.whenReady(options)
-    checkRangeLevel(this.#router)
-    yield* this.#maps.scan(map, range, options)
+  scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
+    return this.#maps.scan(map, range, options)
   }
 
   async #commitAll(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
@@ -155,8 +152,8 @@ export class NativeTransactions implements Transactions {
     const mayShareRange = hasOnlyKeys && named.every(({ map }) => isRanged(map))
     const written = mayShareRange ? await this.#ranged.commitInOneShard(keyed.map(stored), options, ranges) : undefined
     if (written !== undefined) return written
-    // A message with a key makes its shard the home. That shard then needs no intent, and below level 5 no outbox.
-    const isFree = !namesHome(place) && options.fence === undefined && this.#router.sessions.level >= LEVEL_0_3
+    // A message with a key makes its shard the home. That shard then needs no intent.
+    const isFree = !namesHome(place) && options.fence === undefined
     const ordered = isFree ? effects.find(isOrdered) : undefined
     const home = ordered ? await this.#effects.placeOf(ordered, options) : homeOf(place, effects, options.fence)
     const isAnywhere = isFree && ordered === undefined && named.length === 0
@@ -175,7 +172,7 @@ export class NativeTransactions implements Transactions {
     const router = this.#router
     const { fence } = options
     const shard = router.shardOf(place.map, place.key)
-    const isRelief = router.sessions.level >= LEVEL_0_5 && effects.some((effect) => effect.isRelief === true)
+    const isRelief = effects.some((effect) => effect.isRelief === true)
     const verb = isRelief ? RELIEF : WRITE
     const draft: Draft = {
       home: shard,
@@ -186,12 +183,13 @@ export class NativeTransactions implements Transactions {
     const commit = this.#effects.commitOf(effects, draft, { fence, settles: isRelief })
     const number = ++this.#count
     if (commit.ranges.length > 0) draft.parts.push(...(withRangeParts(router, commit.ranges).get(shard) ?? []))
-    for (const effect of commit.own) if (effect.type === 'expect') draft.parts.push(this.#expectPart(effect))
+    for (const effect of commit.own) if (effect.type === 'expect') draft.parts.push(expectPart(effect))
     for (const effect of effects)
       if (effect.type === 'send' || effect.type === 'publish')
         await this.#effects.addSent(draft, effect, number, options)
     // The transaction returns the number of its last part: the revision of the last change.
-    for (const effect of commit.own) if (effect.type !== 'expect') draft.parts.push(this.#changePart(effect))
+    for (const effect of commit.own)
+      if (effect.type !== 'expect') draft.parts.push(effect.type === 'set' ? splicePart(effect) : changePart(effect))
     const changed = commit.own.filter(isChange)
     const submit: Decide<Written> = (parts, call, participants) => {
       const asked = { shard, value: router.bodies.transaction(parts) }
@@ -226,27 +224,11 @@ export class NativeTransactions implements Transactions {
   #encodeSet(writer: ByteWriter, change: SetEffect): void {
     const { map, key, value, hunks } = change
     const ifRevision = revisionNumber(change.ifRevision)
-    const isSplice = hunks !== undefined && ifRevision !== undefined && this.#knowsSplices
+    const isSplice = hunks !== undefined && ifRevision !== undefined
     const start = beginPart(writer, isSplice ? COMMAND.splice : COMMAND.set)
     if (isSplice) encodeSplice(writer, { map, key, ifRevision, hunks })
     else encodeSet(writer, { map, key, value, ifRevision })
     endPart(writer, start)
-  }
-
-  get #knowsSplices(): boolean {
-    return this.#router.sessions.level >= LEVEL_0_2
-  }
-
-  #expectPart(expected: Expectation): Part {
-    if (this.#knowsSplices) return expectPart(expected)
-    throw new TroupeError(
-      'VERSION_SKEW',
-      `a transaction can read ${expected.key} in ${expected.map} only once all nodes run this version: upgrade them`,
-    )
-  }
-
-  #changePart(change: ChangeEffect): Part {
-    return change.type === 'set' && this.#knowsSplices ? splicePart(change) : changePart(change)
   }
 }
 

@@ -16,12 +16,11 @@ import {
   decodeCommandReply,
   encodeHead,
   isCommitted,
-  STATUS,
 } from '../../format/command/command.ts'
 import { encodeTransaction, type Part } from '../../format/command/transaction.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { refusal } from './failure.ts'
-import { type Operation, SendAgain, type Verb } from './operation.ts'
+import type { Operation, Verb } from './operation.ts'
 
 const BUFFER_BYTES = 65_536
 /** `begin` replaces a buffer with less room than this. A body that does not fit makes the writer copy its buffer. */
@@ -101,17 +100,6 @@ export function commandVerb(kind: number, measured?: Measured): Verb<Done> {
 /** Makes the writes of a verb take effect in the order of their calls; see `WriteOrder`. */
 export function orderedVerb<Kind extends Verb<unknown>>(verb: Kind): Kind {
   return { ...verb, isOrdered: true }
-}
-
-/** For a command of level 5. A leader that has not heard of this level yet refuses it, so it is sent again. */
-export function strictVerb<Answer>(verb: Verb<Answer>): Verb<Answer> {
-  const decode: Verb<Answer>['decode'] = (bytes, operation) => {
-    const isUnknown = bytes[0] === STATUS.unsupported && decodeCommandReply(bytes).revision === 0
-    if (isUnknown || bytes[0] === STATUS.malformed)
-      throw new SendAgain(false, 0, 'its leader has not heard that the upgrade has finished')
-    return verb.decode(bytes, operation)
-  }
-  return { ...verb, decode }
 }
 
 export const TRANSACTION: Verb<Done> = commandVerb(COMMAND.transaction)

@@ -7,6 +7,7 @@ import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome
 import { closed } from '../../../contract/errors.ts'
 import type { Status } from '../../format/command/command.ts'
 import { FORGOTTEN } from '../../format/command/lease.ts'
+import { type Level, LOWEST_LEVEL } from '../../format/command/level.ts'
 import { BARRED } from '../../format/command/map-mark.ts'
 import { MIGRATING, MIGRATION_PAUSE } from '../../format/command/migration.ts'
 import { Busy, Migrating, Moved, type Operation, RANGES_READY, SendAgain } from './operation.ts'
@@ -15,6 +16,7 @@ export interface Reach {
   readonly isConnected: boolean
   readonly addresses: readonly string[]
   readonly lastFailure: unknown
+  readonly lowLevel?: Level | undefined
 }
 
 export function timeoutError(operation: Operation<unknown>, reach: Reach): unknown {
@@ -30,6 +32,7 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
   if (delay === NO_ROOM) return noRoomError(operation.map)
   if (delay !== undefined) return lateError(operation, `${when}: ${delay}`)
   if (isLeaderless && operation.shard < 0) {
+    if (reach.lowLevel !== undefined) return lowLevelError(reach.lowLevel)
     return new TroupeError(
       'NO_QUORUM',
       `the cluster has not started ${when}: its first start needs all nodes that \`join\` names. ` +
@@ -62,6 +65,15 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
   if (operation.shard < 0 && (isRanged(operation.map) || operation.verb === RANGES_READY))
     return new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')
   return lateError(operation, `${when}: try again, or allow more time`)
+}
+
+function lowLevelError(level: Level): TroupeError {
+  return new TroupeError(
+    'VERSION_SKEW',
+    `the cluster has level ${level}, and this client needs at least level ${LOWEST_LEVEL}. If its nodes run version 0.5.0, run ` +
+      '`troupe activate` of that version. If they are older, stop them all, and start them with this version',
+    { details: { level } },
+  )
 }
 
 function lateError(operation: Operation<unknown>, rest: string): TroupeError {

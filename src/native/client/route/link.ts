@@ -119,8 +119,6 @@ export class Link implements Carrier {
   isBlank = false
   /** Whether the node collects spans. */
   collectsSpans = false
-  /** Whether the node has said that the cluster executes the command `bundle`, and such bundles are worth the wait. */
-  takesBundles = false
   readonly #ports: LinkPorts
   readonly #channel: Channel
   readonly #writer = new ByteWriter(4096)

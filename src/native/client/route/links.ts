@@ -55,6 +55,8 @@ export class Links {
   lastFailure: unknown
   /** The highest level that any node has named. It stays when another cluster answers. */
   level: Level = 0
+  /** The level of a cluster that is too old for this driver; undefined if no node has named one. */
+  lowLevel: Level | undefined
 
   constructor(ports: LinksPorts) {
     this.#ports = ports

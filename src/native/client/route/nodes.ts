@@ -1,7 +1,6 @@
 /** Asks nodes about themselves and the cluster, and changes the members. Any node takes these calls. */
 
 import { type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
-import { isTroupeError } from '../../../base/error.ts'
 import type { CallOptions, ClusterStatus, GroupLag, Measures, Nodes } from '../../../contract/contract.ts'
 import type { NodeMeasures } from '../../../contract/model/measures.ts'
 import type { MemberChange, MemberProgress } from '../../../contract/model/member.ts'
@@ -46,14 +45,8 @@ export class NativeNodes implements Nodes {
     options: CallOptions,
   ): Promise<NodeAnswers[Type] | undefined> {
     const value = new TextEncoder().encode(JSON.stringify(question))
-    try {
-      const answer = await this.#router.submit(new Operation(INSPECT, { key: node, value }), options)
-      return (answer ?? undefined) as NodeAnswers[Type] | undefined
-    } catch (error) {
-      // Nodes of earlier versions do not know questions about nodes.
-      if (isTroupeError(error, 'UNSUPPORTED')) return undefined
-      throw error
-    }
+    const answer = await this.#router.submit(new Operation(INSPECT, { key: node, value }), options)
+    return (answer ?? undefined) as NodeAnswers[Type] | undefined
   }
 
   change(change: MemberChange, options: CallOptions): Promise<MemberProgress> {

@@ -9,7 +9,6 @@ import type { Place, Receipt } from '../../../contract/contract.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import type { TracedCall } from '../../../telemetry/span.ts'
 import type { Lifetime } from '../../format/command/key.ts'
-import type { Level } from '../../format/command/level.ts'
 import { naming } from '../../format/command/predecessor.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
 import type { LaneEntry } from './lane.ts'
@@ -40,8 +39,6 @@ export interface Verb<Answer> {
   readonly isRenewal?: true
   /** Whether any node can answer the operation, which then belongs to no shard. */
   readonly isForAnyNode?: true
-  /** Whether such an operation still waits for the topology, because its request depends on the cluster's level. */
-  readonly needsLevel?: true
   /**
    * The read that takes the place of this one while no leader is known. A replica answers it only if a majority of its
    * group is out of reach.
@@ -214,8 +211,6 @@ export class Operation<Answer> implements Expiring {
   readonly bytes: number
   readonly ifRevision: number | undefined
   readonly lifetime: Lifetime
-  /** The level of the cluster when the operation was last sent. */
-  level: Level = 0
   readonly token: number
   readonly maxAge: Millis
   readonly callers: readonly Caller<unknown>[] | undefined

@@ -20,7 +20,7 @@ export function changePart(change: ChangeEffect): Part {
   return { kind: kindOfWrite(write), encode: (writer) => encodeWrite(writer, write) }
 }
 
-/** Encodes a changed value by the parts that differ, where these parts are known. All members must have level 3. */
+/** Encodes a changed value by the parts that differ, where these parts are known. */
 export function splicePart(change: Extract<TransactionEffect, { type: 'set' }>): Part {
   const { map, key, hunks } = change
   const ifRevision = revisionNumber(change.ifRevision)
@@ -34,7 +34,7 @@ export function revisionNumber(revision: bigint | undefined): number | undefined
   return revision >= 0n && revision < NEVER ? Number(revision) : Number(NEVER)
 }
 
-/** Encodes a condition that changes nothing. All members must have level 3. */
+/** Encodes a condition that changes nothing. */
 export function expectPart({ map, key, ifRevision }: Expectation): Part {
   const expected = { map, key, ifRevision: revisionNumber(ifRevision) }
   return { kind: COMMAND.expect, encode: (writer) => encodeDelete(writer, expected) }

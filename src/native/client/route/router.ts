@@ -11,7 +11,7 @@ import type { CallOptions, Place } from '../../../contract/contract.ts'
 import { Invariants } from '../../../telemetry/log/invariants.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import type { Meters } from '../../../telemetry/metric/meters.ts'
-import { LEVEL_0_3 } from '../../format/command/level.ts'
+import { LOWEST_LEVEL } from '../../format/command/level.ts'
 import type { Reply } from '../../format/wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology, TROUBLE } from '../../format/wire/topology.ts'
 import { Bodies, type Encode } from './body.ts'
@@ -419,8 +419,7 @@ export class Router implements LinkHandler, RetryPorts {
     link.down = topology.down ?? []
     link.isBlank = topology.shards.length === 0
     link.isSlow = ((topology.trouble ?? 0) & TROUBLE.slow) !== 0
-    // An engine in this process gets its requests before the turn ends, and works on them beside the application.
-    link.takesBundles = topology.level >= LEVEL_0_3 && !link.isInProcess
+    if (topology.epoch > 0 && topology.level < LOWEST_LEVEL) this.#links.lowLevel = topology.level
     this.own?.told(link, topology)
     if (!this.#links.open.includes(link)) return
     this.isInformed = true

@@ -9,7 +9,6 @@ import { atDeadline } from '../../../call/deadlines.ts'
 import { isOutage, LONG_PAUSES, retry } from '../../../call/retry.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { keptRules } from '../../../contract/convention/retention.ts'
-import { placeFrom } from '../../../contract/convention/spread.ts'
 import { replacedRules } from '../../../contract/errors.ts'
 import { differing, fieldsOf } from '../../format/command/command.ts'
 import { TOPIC_IDLE_MICROS } from '../../format/command/topic.ts'
@@ -222,8 +221,7 @@ export class RuleBook<Given extends Rules> {
     if (replaced.length === 0 || wanted !== configure) return
     if (verb !== wanted) return this.#publish(name, entry, wanted, true)
     const changed = replaced.filter((field) => given.omitted?.includes(field) !== true)
-    if (changed.length > 0 && (await this.#compares(placeFrom(home ?? 0, groups.length, this.#router.avoids), entry)))
-      this.#router.options.warn?.(replacedRules(`${this.#kind.noun} '${name}'`, rules, changed))
+    if (changed.length > 0) this.#router.options.warn?.(replacedRules(`${this.#kind.noun} '${name}'`, rules, changed))
   }
 
   /** Repeats a refused request for which no call waits any more, until other rules replace these. */
@@ -260,25 +258,10 @@ export class RuleBook<Given extends Rules> {
     }
   }
 
-  /** Whether answers say which rules differed. Earlier versions answer with a number of partitions. */
-  #compares(shard: number, { body }: Known): Promise<boolean> {
-    const operation = new Operation(this.#kind.confirm, { shard, value: body })
-    return this.#router.submit(operation, ATTEMPT).then(
-      () => true,
-      () => false,
-    )
-  }
-
   /** Sends the rules to one shard. Repeating this is harmless. Returns which of them were different. */
   async #tell(shard: number, entry: Known, verb: Verb<Done>): Promise<number> {
-    try {
-      const tell = (): Promise<Done> => this.#router.submit(new Operation(verb, { shard, value: entry.body }), ATTEMPT)
-      return (await persist(entry, tell)).revision
-    } catch (error) {
-      // `UNSUPPORTED` means that not all members have this version yet.
-      if (verb !== this.#kind.confirm || !isTroupeError(error, 'UNSUPPORTED')) throw error
-      return this.#tell(shard, entry, this.#kind.configure)
-    }
+    const tell = (): Promise<Done> => this.#router.submit(new Operation(verb, { shard, value: entry.body }), ATTEMPT)
+    return (await persist(entry, tell)).revision
   }
 }
 

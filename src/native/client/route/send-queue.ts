@@ -11,7 +11,6 @@ import type { Random } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { isSettled, STATUS } from '../../format/command/command.ts'
-import { LEVEL_0_2 } from '../../format/command/level.ts'
 import { barError, decodeBar } from '../../format/command/migration.ts'
 import { NO_SHARD, OPERATION, REPLY, type Reply } from '../../format/wire/request.ts'
 import { Admission } from './admission.ts'
@@ -63,7 +62,7 @@ export class SendQueue {
   readonly #bundles: ShardBundles
 
   constructor(ports: SendPorts) {
-    const { clock, scheduler, links, routes, sessions, meters } = ports
+    const { clock, scheduler, links, routes, meters } = ports
     this.#ports = ports
     this.order = new WriteOrder(scheduler, (operation) => this.#proceed(operation))
     this.replacing = new RetryTimer(ports, MOVE_PAUSES)
@@ -79,7 +78,7 @@ export class SendQueue {
     this.bundler = new Bundler({
       clock,
       scheduler,
-      isOn: () => sessions.level >= LEVEL_0_2 && !ports.isClosed(),
+      isOn: () => !ports.isClosed(),
       admit: (operation, call) => {
         // These calls were made earlier.
         this.#bundles.send()
@@ -145,7 +144,7 @@ export class SendQueue {
   #routeOf(operation: Operation<unknown>): ShardRoute | undefined {
     const { routes, links } = this.#ports
     const { verb } = operation
-    if (verb.isForAnyNode === true && (routes.isKnown || verb.needsLevel !== true)) return routes.anywhere
+    if (verb.isForAnyNode === true) return routes.anywhere
     if (!routes.isKnown) operation.isLeaderless = links.open.some(({ node }) => node !== '')
     else if (verb === READY || (verb === RANGES_READY && routes.ranges.length > 0)) {
       this.#settle(operation, routes.shards)
@@ -213,7 +212,6 @@ export class SendQueue {
       return
     }
     const session = verb.isWrite && verb.isSentOnce !== true ? (operation.source ?? sessions.of(route)) : undefined
-    operation.level = sessions.level
     if (!this.order.holdsOn(operation, link, session)) {
       if (session !== undefined) operation.identify(session)
       link.send(operation)
@@ -267,8 +265,7 @@ export class SendQueue {
 
   answered(operation: Operation<unknown>, bytes: Uint8Array): void {
     const status = bytes[0] ?? 0
-    // A leader that has not heard of the cluster's level yet cannot read the name of a predecessor.
-    if (operation.predecessor !== undefined && (status === STATUS.early || status === STATUS.malformed)) {
+    if (operation.predecessor !== undefined && status === STATUS.early) {
       this.#takeBack(operation)
       this.send(operation)
       return

@@ -1,12 +1,9 @@
-/**
- * Opens the sessions that identify a driver's writes, and ends them. Once all members support level 3, their sequence
- * numbers begin at the shard's time.
- */
+/** Opens the sessions that identify a driver's writes, and ends them. Their sequence numbers begin at the shard's time. */
 
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Millis, WallMillis } from '../../../base/time.ts'
 import { COMMAND, encodeEndSession, sequenceAt } from '../../format/command/command.ts'
-import { LEVEL_0_2, type Level } from '../../format/command/level.ts'
+import type { Level } from '../../format/command/level.ts'
 import { idempotentVerb } from './body.ts'
 import type { Link } from './link.ts'
 import { Operation } from './operation.ts'
@@ -26,7 +23,7 @@ const MOST_AHEAD_MS: Millis = 60_000
 export class ClientSessions {
   readonly #clock: Clock
   readonly #random: Random
-  /** The level on which the cluster's members have agreed. Dated sessions, which count from a time, need level 3. */
+  /** The level on which the cluster's members have agreed. */
   level: Level = 0
   /** How far the nodes' time is ahead of the monotonic clock; Infinity if they have not told it. */
   #nodesAhead: Millis = Number.POSITIVE_INFINITY
@@ -44,7 +41,7 @@ export class ClientSessions {
   /** Returns the session of the next write to a shard. */
   of(route: ShardRoute): ClientSession {
     if (route.session === undefined || route.session.isRetired || route.session.isFull)
-      route.session = new ClientSession(this.#random, this.level >= LEVEL_0_2 ? this.#sequence() + route.lead : 1)
+      route.session = new ClientSession(this.#random, this.#sequence() + route.lead)
     return route.session
   }
 

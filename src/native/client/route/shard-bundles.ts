@@ -96,7 +96,8 @@ export class ShardBundles {
   ): boolean {
     const { shard, openLink } = route
     if (signal !== undefined || trace !== undefined || part.value.length > BUNDLED_BYTES) return false
-    if (openLink?.takesBundles !== true) return false
+    // An engine in this process gets its requests before the turn ends, and works on them beside the application.
+    if (openLink === undefined || openLink.isInProcess) return false
     let open = this.#ofShard[shard]
     if (open === undefined || open.verb !== verb || open.map !== part.map || open.timeout !== timeout) {
       if (open !== undefined) this.#send(open)

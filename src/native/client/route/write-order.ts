@@ -8,8 +8,6 @@
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Scheduler } from '../../../base/time.ts'
 import type { Place } from '../../../contract/contract.ts'
-import { FIRST_DATED } from '../../format/command/command.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { Lane } from './lane.ts'
 import { type Carrier, type Operation, takeAll } from './operation.ts'
@@ -153,8 +151,6 @@ export class WriteOrder {
       )
     if (previous.source !== session || previous.shard !== operation.shard) return false
     if (operation.source !== undefined && operation.sequence < previous.sequence) return false
-    // An older cluster keeps the order of a link, except while keys move or the leader changes.
-    if (operation.level < LEVEL_0_4 || previous.sequence < FIRST_DATED) return operation.ordered === undefined
     operation.predecessor = previous
     return true
   }

@@ -79,7 +79,7 @@ export class ShardWatch implements StreamHandler {
   encode(writer: ByteWriter): void {
     const revision = this.#through === undefined ? NOW : Math.max(BEGINNING, this.#through)
     const creditBytes = Math.max(0, this.#roomBytes - this.#untaken)
-    writeWatchRequest(writer, { ...this.part, revision, creditBytes, readsTraces: true })
+    writeWatchRequest(writer, { ...this.part, revision, creditBytes })
   }
 
   event(bytes: Uint8Array): void {

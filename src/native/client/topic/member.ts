@@ -9,7 +9,6 @@ import { pause } from '../../../call/pause.ts'
 import { standing } from '../../../call/standing.ts'
 import type { CallOptions, Change, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import { batchLost, groupDeleted } from '../../../contract/errors.ts'
-import { LEVEL_0_4 } from '../../format/command/level.ts'
 import {
   decodeGroupState,
   encodeCommit,
@@ -116,7 +115,7 @@ export class NativeGroupMember implements FeedSource<RecordBatch>, BatchHandler 
   /** Leaves the group, and keeps only the partition of the present batch. If that fails, all stay until the end. */
   readonly #withdraw = (): void => {
     const [lease, kept] = [this.#lease, this.#taken]
-    if (lease === undefined || kept === undefined || this.#parts.router.sessions.level < LEVEL_0_4) return
+    if (lease === undefined || kept === undefined) return
     this.#isWithdrawn = true
     this.#yields.clear()
     for (const [partition, { reader }] of this.#owned) {
@@ -150,11 +149,7 @@ export class NativeGroupMember implements FeedSource<RecordBatch>, BatchHandler 
     this.#isAnew = true
     const name = { topic: this.#topic, group: this.#group }
     const encode = (writer: ByteWriter): void => encodeGroupDelete(writer, name, MEMBERS.renew)
-    this.#insist(DELETE, lease, encode).catch((error: unknown) => {
-      // During an upgrade the cluster may not know this command.
-      if (isTroupeError(error, 'UNSUPPORTED')) this.#read(reader.partition, FIRST)
-      else this.feed.fail(error)
-    })
+    this.#insist(DELETE, lease, encode).catch((error: unknown) => this.feed.fail(error))
   }
 
   async commit(batch: PartitionBatch, options: CallOptions): Promise<void> {
@@ -248,12 +243,7 @@ export class NativeGroupMember implements FeedSource<RecordBatch>, BatchHandler 
     if (expires === undefined) return
     const keepMs = Math.min(Math.ceil(expires), Number.MAX_SAFE_INTEGER)
     const value = this.#parts.router.bodies.write((writer) => encodeGroupKeep(writer, this.#identity(lease), keepMs))
-    try {
-      await this.#parts.router.submit(new Operation(KEEP, { shard: lease.shard, value }), { timeout: MEMBER_TTL_MS })
-    } catch (error) {
-      // During an upgrade the cluster may not know this command. `expires` then has no effect until the next join.
-      if (!isTroupeError(error, 'UNSUPPORTED')) throw error
-    }
+    await this.#parts.router.submit(new Operation(KEEP, { shard: lease.shard, value }), { timeout: MEMBER_TTL_MS })
   }
 
   /** Handles a new assignment: first the partitions that this member must give up within `GRACE_MS`. */

@@ -154,7 +154,6 @@ export class PartitionReader implements StreamHandler {
       offset: this.#next,
       creditBytes: Math.max(0, Math.min(MOST_ROOM_BYTES, ROOM_BYTES / this.#place.partitions) - this.#untaken),
       seen: this.#seen,
-      hearsOfSkips: true,
     })
   }
 

@@ -2,7 +2,6 @@
 
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { decodeHeaders, type Headers } from '../../../base/binary/headers.ts'
-import { isTroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ReadRecord, RecordRange } from '../../../contract/contract.ts'
 import { ANSWER_HEAD_BYTES } from '../../format/command/command.ts'
@@ -44,28 +43,20 @@ export async function fetchRecords(
   return reader.u32() === 0 ? [] : decodeRecords(reader.raw(reader.remaining))
 }
 
-/**
- * Counts the records of a partition from an offset on. Returns undefined if the leader has version 0.2.0 or an earlier
- * one.
- */
+/** Counts the records of a partition from an offset on. */
 export async function countRecords(
   router: Router,
   { topic, partition, offset }: { readonly topic: string; readonly partition: number; readonly offset: number },
   options: CallOptions,
-): Promise<number | undefined> {
+): Promise<number> {
   const value = router.bodies.write((writer) => {
     writer.u8(TOPIC_QUERY.count)
     writer.text(topic)
     writer.u32(partition)
     writer.u53(offset)
   })
-  try {
-    const answer = await router.submit(new Operation(ASK, { map: topic, key: String(partition), value }), options)
-    return new ByteReader(answer, 1).u53()
-  } catch (error) {
-    if (isTroupeError(error, 'UNSUPPORTED')) return undefined
-    throw error
-  }
+  const answer = await router.submit(new Operation(ASK, { map: topic, key: String(partition), value }), options)
+  return new ByteReader(answer, 1).u53()
 }
 
 /** A record as the driver returns it. It is a class for the reason that `youngCopy` gives. */

@@ -28,7 +28,7 @@ const MESSAGE = {
   readIndex: 9,
   readIndexReply: 10,
   timeoutNow: 11,
-  /** The head of an append whose entries come later (level 6). */
+  /** The head of an append whose entries come later. */
   appendHead: 12,
 } as const
 
@@ -108,8 +108,7 @@ function readMessage(reader: ByteReader, type: number, term: number): RaftMessag
 
 /**
  * In the round of a heartbeat, this bit asks the receiver to promise that it elects nobody else for a while, as
- * `native/engine/protocol/raft/lease.ts` explains. In the round of an answer, the bit refuses that. Nodes of version 0.1.0 know no
- * promises and return the round unchanged, so they refuse.
+ * `native/engine/protocol/raft/lease.ts` explains. In the round of an answer, the bit refuses that.
  */
 const FLAG = 2 ** 52
 

@@ -4,7 +4,7 @@ import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { malformed } from '../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../../base/limit.ts'
-import { FIRST_LEVEL, type Level } from '../../format/command/level.ts'
+import type { Level } from '../../format/command/level.ts'
 import {
   hasDetails,
   listOf,
@@ -54,7 +54,7 @@ export interface Introduction {
 export interface Levels {
   /** The level that the sender's version executes. */
   readonly own: Level
-  /** The level that the members have agreed on, as far as the sender knows. */
+  /** The level that the members have agreed on, as far as the sender knows. The lowest one is told as 0. */
   readonly agreed: Level
 }
 
@@ -62,7 +62,7 @@ export interface Levels {
 export interface Past {
   /** How many times the node has started, this start included. */
   readonly generation: number
-  /** A random number for each of the last starts, this start last; empty from a node of version 0.1.0. */
+  /** A random number for each of the last starts, this start last. */
   readonly starts: readonly number[]
   /** Whether the sender's data directory is an older copy. The sender then has no vote until it has caught up. */
   readonly isOutdated: boolean
@@ -75,13 +75,11 @@ export interface Past {
  * ones.
  */
 const STARTS_LIMIT = 1024
-export const NO_PAST: Past = { generation: 0, starts: [], isOutdated: false, isReceiverOutdated: false }
 const IS_OUTDATED = 1
 const IS_RECEIVER_OUTDATED = 2
 const HAS_MET_CLUSTER = 4
 const IS_STALLED = 8
 const IS_STRAY = 16
-const FIRST_LEVELS: Levels = { own: FIRST_LEVEL, agreed: FIRST_LEVEL }
 
 export function writeIntroduction(writer: ByteWriter, introduction: Introduction): void {
   writeMember(writer, introduction.self)
@@ -113,9 +111,8 @@ export function readIntroduction(reader: ByteReader): Introduction {
   const founders: Member[] = []
   for (let at = 0; at < count; at++) founders.push(readMember(reader))
   const rest = { founded: reader.u8() === 1, expected: reader.u32(), shards: reader.u32() }
-  // In the first versions, a node's introduction has no levels, and ends here.
-  const levels = reader.remaining === 0 ? FIRST_LEVELS : { own: reader.u8(), agreed: reader.u8() }
-  const past = reader.remaining === 0 ? { past: NO_PAST } : readPast(reader)
+  const levels = { own: reader.u8(), agreed: reader.u8() }
+  const past = readPast(reader)
   const members = reader.remaining === 0 ? undefined : readMemberList(reader)
   const damaged = reader.remaining === 0 ? undefined : reader.list(reader.u32(), () => reader.u32() as GroupId)
   const zone = reader.remaining === 0 ? undefined : readZone(reader)

@@ -3,9 +3,9 @@
 export type MemberState =
   /** Keeps its share of the data, and votes. */
   | 'voter'
-  /** Keeps all data without a vote. This state needs level 6. */
+  /** Keeps all data without a vote. */
   | 'standby'
-  /** Keeps no shard, and forwards calls. This and the next two states need level 5. */
+  /** Keeps no shard, and forwards calls. */
   | 'spare'
   /** A voter that is away, and loses its votes without waiting for successors. */
   | 'muted'

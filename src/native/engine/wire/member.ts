@@ -36,9 +36,9 @@ export interface ZonedMember extends Member {
 
 export interface ListedMember extends ZonedMember {
   readonly state: MemberState
-  /** The generation in which the node has announced its stop; undefined once it has started again. Needs level 5. */
+  /** The generation in which the node has announced its stop; undefined once it has started again. */
   readonly stoppedIn?: number | undefined
-  /** The version of the list with which the node has joined; undefined for a founder, or below level 6. */
+  /** The version of the list with which the node has joined; undefined for a founder, or if a version before 0.5.0 took it in. */
   readonly joinedIn?: number | undefined
 }
 

@@ -71,21 +71,6 @@ export function isMarked(change: Uint8Array): boolean {
   return change[0] === TRACE
 }
 
-/** Removes the marks of expired keys from encoded changes, for a client of version 0.1.0. */
-export function withoutMarks(changes: Uint8Array): Uint8Array {
-  const reader = new ByteReader(changes)
-  const writer = new ByteWriter(changes.length)
-  for (let start = 0; reader.remaining > 0; start = reader.at) {
-    const kind = reader.u8()
-    if (kind === TRACE) reader.blob()
-    else {
-      readChange(reader, kind)
-      writer.raw(changes.subarray(start, reader.at))
-    }
-  }
-  return writer.take(0)
-}
-
 function readChange(reader: ByteReader, kind: number): MapChange {
   if (kind !== COMMAND.set && kind !== COMMAND.delete)
     throw malformed(`a change must be a set or a delete, got kind ${kind}`)

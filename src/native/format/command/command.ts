@@ -5,7 +5,6 @@ import type { SessionId } from '../../../base/identity.ts'
 import { type KeyInterval, writeInterval } from '../../../base/key/key-interval.ts'
 import type { MapSize } from '../../../contract/model/status.ts'
 import type { LeaderMicros } from './batch.ts'
-import { LEVEL_0_3, type Level } from './level.ts'
 
 /**
  * The kinds of commands. Command: `[kind u8, session u53, sequence u53, acknowledged u53, body]`. The body of a kind
@@ -170,8 +169,6 @@ export interface ResolveCommand {
 }
 
 export interface GetQuery {
-  /** The level of the cluster. From level 4 on, the query asks for the remaining time, too. */
-  readonly level?: Level
   readonly map: string
   readonly key: string
 }
@@ -181,8 +178,6 @@ export interface GetQuery {
  * means the end of the map.
  */
 export interface ScanQuery {
-  /** See {@link GetQuery.level}. */
-  readonly level?: Level
   readonly map: string
   readonly from: string
   readonly until: string
@@ -221,7 +216,7 @@ export function encodeGet(writer: ByteWriter, query: GetQuery): void {
   writer.u8(QUERY.get)
   writer.text(query.map)
   writer.text(query.key)
-  writeTtlFlag(writer, query.level)
+  writer.u8(WITH_TTL)
 }
 
 export function encodeScan(writer: ByteWriter, query: ScanQuery): void {
@@ -232,15 +227,11 @@ export function encodeScan(writer: ByteWriter, query: ScanQuery): void {
   writer.u8(query.reverse ? 1 : 0)
   writer.u32(query.limit)
   writer.u32(query.byteLimit)
-  writeTtlFlag(writer, query.level)
+  writer.u8(WITH_TTL)
 }
 
-/** The last byte of a `get` or `scan` that asks for remaining times. Older clients and nodes do not know it. */
+/** The last byte of a `get` or `scan` that asks for remaining times. */
 const WITH_TTL = 0x74
-
-function writeTtlFlag(writer: ByteWriter, level: Level = 0): void {
-  if (level >= LEVEL_0_3) writer.u8(WITH_TTL)
-}
 
 export function readTtlFlag(reader: ByteReader): boolean {
   const isSet = reader.remaining === 1 && reader.bytes[reader.at] === WITH_TTL

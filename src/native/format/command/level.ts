@@ -29,6 +29,9 @@ export const LEVEL_0_5: Level = 6
 /** The level of version 0.6.0. Entries of lower levels keep the results of version 0.5.0. */
 export const LEVEL_0_6: Level = 7
 
+/** The lowest level at which a node runs, and with which a client works. Lower levels occur only in stored data. */
+export const LOWEST_LEVEL: Level = 6
+
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
 export const LEVEL: Level = 7
 

@@ -17,8 +17,8 @@ import type { LeaderMicros } from './batch.ts'
  *   generation. `absent` without such a schedule. The option `missed` decides which times of
  *   the pause fire when the schedule is resumed.
  *   Setting a schedule again does not resume it.
- * - `schedulePut` `[overlap u8]` and the body of `scheduleSet`: the same for a schedule whose `overlap` is not the first of
- *   {@link OVERLAPS}, or whose `spec` is a calendar (`base/calendar/calendar.ts`). `scheduleSet` sets `overlap` to the first.
+ * - `schedulePut` `[overlap u8]` and the body of `scheduleSet`: the same with one of {@link OVERLAPS}. Its `spec` may be a
+ *   calendar (`base/calendar/calendar.ts`). `scheduleSet` sets `overlap` to the first.
  * - `schedulePlan` `[queue text, id text, generation u53, count u32, time u53 …]`, only from the leader: the next times
  *   of a cron, ascending, at most 64; none if it never fires again. Times that were planned before are ignored.
  *   `absent` for another generation than the current one.

@@ -11,7 +11,7 @@ export interface Placed {
   readonly replicas: readonly NodeId[]
   /** The node whose replica should lead the group, while the work is spread. */
   readonly leader: NodeId
-  /** Whether an operator has chosen the leader, which then also leads while the work is gathered. Needs level 5. */
+  /** Whether an operator has chosen the leader, which then also leads while the work is gathered. */
   readonly isChosen?: boolean
 }
 

@@ -12,7 +12,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../base/binar
  *   After the last part, it may have the number (u32) of lost keys and messages, and their first names as texts.
  * - `end`: the copy is not needed any more.
  *
- * From level 4 on, a backup with range shards also asks for these facts of a copy:
+ * A backup with range shards also asks for these facts of a copy:
  *
  * - `marks`: the answer has the marks of the shard's maps; see `writeMark`.
  * - `leased`: the answer has some bindings of the keys of range shards that end with a lease, from the one with the number

@@ -19,19 +19,14 @@ export interface ConsumeRequest {
   readonly credit: number
   /**
    * Deliveries whose handlers run, and which the consumer wants to keep after it lost its connection or the shard
-   * changed its leader. Undefined for a client of version 0.1.0: it claims nothing, and does not say which handlers
-   * run.
+   * changed its leader. Undefined for a consumer that claims nothing, and does not say which handlers run.
    */
   readonly claims?: readonly Claim[] | undefined
-  /** Whether the client understands `writeSentId` and `writeAttemptLimit`; version 0.1.0 does not. */
-  readonly readsSentIds?: boolean
-  /** Whether the client understands `moreWaitEvent` with a priority; version 0.2.0 does not. */
-  readonly readsPriorities?: boolean
   /** Whether the consumer works on suspects alone, and understands `writeLosses`. */
   readonly isolates?: boolean
   /** In a report of losses of such a consumer: how many each message had when it was delivered. */
   readonly losses?: number | undefined
-  /** Counts the worker's requests to this shard, so that the leader knows a late one. Undefined before version 0.5.0. */
+  /** Counts the worker's requests to this shard, so that the leader knows a late one. Only a stream has it. */
   readonly serial?: number | undefined
 }
 
@@ -48,7 +43,7 @@ export interface Claim {
 const NO_CLAIMS = 2 ** 32 - 1
 const ISOLATES = 2
 
-/** Writes a request for deliveries. Version 0.1.0 ends the request after the credit, and 0.2.0 after the claims. */
+/** Writes a request for deliveries. */
 export function writeConsumeRequest(writer: ByteWriter, request: ConsumeRequest): void {
   writer.text(request.queue)
   writer.text(request.consumer)
@@ -67,15 +62,13 @@ export function writeConsumeRequest(writer: ByteWriter, request: ConsumeRequest)
 
 export function readConsumeRequest(reader: ByteReader): ConsumeRequest {
   const request = { queue: reader.text(), consumer: reader.text(), consumption: reader.u53(), credit: reader.u32() }
-  if (reader.remaining === 0) return request
   const claims = readClaims(reader)
-  const readsPriorities = reader.remaining > 0
-  const losses = (readsPriorities ? reader.u8() : 0) - ISOLATES
+  const losses = reader.u8() - ISOLATES
   const optional = {
     ...(losses >= 0 && { isolates: true, losses: swapLosses(losses) }),
     ...(reader.remaining > 0 && { serial: reader.u53() }),
   }
-  return { ...request, claims, readsSentIds: true, readsPriorities, ...optional }
+  return { ...request, claims, ...optional }
 }
 
 function readClaims(reader: ByteReader): readonly Claim[] | undefined {
@@ -92,7 +85,6 @@ function readClaims(reader: ByteReader): readonly Claim[] | undefined {
 /**
  * A `credit` request with this amount, sent before a stream ends, gives back all deliveries of the consumer at once.
  * Without such a request, the leader keeps deliveries whose handlers run for 1 s, in case the consumer reconnects.
- * Version 0.1.0 sets the credit to 0.
  */
 export const RELEASE_ALL: number = -(2 ** 31)
 
@@ -104,8 +96,6 @@ export const RELEASE_ALL: number = -(2 ** 31)
  * - `[1 u53, sentId u53]`, before the delivery of a message that has replaced another;
  * - `[2 u53, attemptMs u53]`, before a delivery whose attempt has a time limit;
  * - `[3 u53, losses u8]`, before a delivery to a consumer that isolates suspects, if the message has lost workers.
- *
- * Version 0.1.0 is sent only the first.
  *
  * Other events are a {@link Signal}.
  */
@@ -357,13 +347,9 @@ export function writeConsumersRequest(writer: ByteWriter, request: ConsumersRequ
 const AWAITS_CONSUMERS = 1
 const ASKS_HELD = 2
 
-/**
- * Reads a request for consumers. Drivers of version 0.1.0 send only the queue, and nodes of that version read only the
- * queue.
- */
 export function readConsumersRequest(reader: ByteReader): ConsumersRequest {
   const queue = reader.text()
-  const how = reader.remaining === 0 ? 0 : reader.u8()
+  const how = reader.u8()
   if (how === ASKS_HELD) return { queue, held: { after: reader.u53(), limit: reader.u32() } }
   return { queue, awaitsConsumers: how === AWAITS_CONSUMERS }
 }

@@ -23,12 +23,9 @@ export type EventualCall =
       readonly map: string
       readonly key: string
       readonly isNewest: boolean
-      /** Whether the answer begins with the node's time, as an f64. From level 5 on, like the `since` of a write. */
+      /** Whether the answer begins with the node's time, as an f64. */
       readonly isDated?: boolean
-      /**
-       * If given, the node ignores `after`, and answers once it has compared its data with all members but these. Nodes of
-       * version 0.2.0 ignore this field.
-       */
+      /** If given, the node ignores `after`, and answers once it has compared its data with all members but these. */
       readonly without?: readonly string[]
     }
   | {
@@ -41,8 +38,6 @@ export type EventualCall =
       readonly type: 'scan'
       readonly selection: Selection
       readonly limit: number
-      /** Whether the entries may have a `shownDeadline`. Version 0.2.0 neither sends nor reads this flag. */
-      readonly readsDeadlines?: boolean
     }
   /** Lists the maps that have keys. */
   | { readonly type: 'list' }
@@ -55,6 +50,8 @@ export type EventualCall =
 export type EventualRequest = Condition & EventualCall
 
 const TYPES = ['read', 'write', 'scan', 'list', 'load', 'timed'] as const
+/** A flag of each scan. Without it, a node of version 0.5.0 hides the deadlines of entries. */
+const READS_DEADLINES = 4
 
 export function writeEventualRequest(writer: ByteWriter, request: EventualCall, { after, waitMs }: Condition): void {
   writer.u8(TYPES.indexOf(request.type === 'write' && isTimed(request) ? 'timed' : request.type))
@@ -80,7 +77,7 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
     writer.text(map)
     writer.text(from)
     writer.text(until)
-    writer.u8((isNewest ? 1 : 0) + (isContested ? 2 : 0) + (request.readsDeadlines === true ? 4 : 0))
+    writer.u8((isNewest ? 1 : 0) + (isContested ? 2 : 0) + READS_DEADLINES)
     writer.u32(request.limit)
   } else if (request.type === 'load') {
     writer.text(request.map)
@@ -127,7 +124,7 @@ export function readEventualRequest(
   const range = { map: reader.text(), from: reader.text(), until: reader.text() }
   const flags = reader.u8()
   const selection = { ...range, isNewest: (flags & 1) !== 0, isContested: (flags & 2) !== 0 }
-  return { type, after, waitMs, selection, limit: reader.u32(), readsDeadlines: (flags & 4) !== 0 }
+  return { type, after, waitMs, selection, limit: reader.u32() }
 }
 
 function readTimedWrite(reader: ByteReader): Write {
@@ -142,7 +139,7 @@ function readTimedWrite(reader: ByteReader): Write {
   return { ...write, expiry: { ttl, keepTtl, since } }
 }
 
-/** Whether a request lets a key expire. It then needs `OPERATION.eventualTimed`, and the level of version 0.3.0. */
+/** Whether a request lets a key expire. It then needs `OPERATION.eventualTimed`. */
 export function isTimed(request: EventualCall): boolean {
   if (request.type === 'write') return request.write.expiry !== undefined
   return request.type === 'load' && request.entry.items.some(isDeadline)

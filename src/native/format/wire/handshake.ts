@@ -21,7 +21,7 @@ import { shown } from '../../../base/argument.ts'
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { type ErrorCode, TroupeError } from '../../../base/error.ts'
 import { isNodeId } from '../../../base/identity.ts'
-import { LEVEL_0_6 } from '../command/level.ts'
+import { LEVEL_0_6, LOWEST_LEVEL } from '../command/level.ts'
 
 /** The versions of the protocol between processes that this code can speak. */
 const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 1 }
@@ -74,7 +74,7 @@ export interface Party {
   readonly node: string
   /** How many times the node has started with its data directory. */
   readonly generation: number
-  /** A random number that identifies this start of the node; 0 for a client, and for a node of version 0.1.0. */
+  /** A random number that identifies this start of the node; 0 for a client. */
   readonly start?: number | undefined
   /** Where the node can be reached, as `host:port`; empty for a client. */
   readonly address: string
@@ -212,7 +212,7 @@ export class Handshake {
     }
   }
 
-  /** Writes a proof for each secret. Version 0.1.0 reads only the first. */
+  /** Writes a proof for each secret. */
   #proof(type: number, secrets: readonly Uint8Array[]): Uint8Array {
     const writer = new ByteWriter(128)
     writer.u8(type)
@@ -330,7 +330,12 @@ function readHello(reader: ByteReader): Hello {
   const cluster = reader.text(MOST_CLUSTER_BYTES)
   const node = reader.text(MOST_NODE_BYTES)
   const address = reader.text(MOST_ADDRESS_BYTES)
-  const start = reader.remaining === 0 ? 0 : reader.u53()
+  // Only the hello of the first version ends here. Those of all others are alike: see decision 17.
+  if (reader.remaining === 0) {
+    const message = 'version 0.1.0 is too old: upgrade all clients, stop all nodes, and start them with the new version'
+    throw new TroupeError('VERSION_SKEW', message, { details: { level: LOWEST_LEVEL } })
+  }
+  const start = reader.u53()
   if (role === 'peer' && (cluster === '' || !isNodeId(node)))
     throw malformed(`a node has introduced itself with the invalid name ${shown(node)} or cluster ${shown(cluster)}`)
   return {

@@ -28,11 +28,11 @@ export const ITEM = {
    * session.
    */
   session: 6,
-  /** From one node to another: this program of the receiver is alive. Versions that do not know the item ignore it. */
+  /** From one node to another: this program of the receiver is alive. */
   alive: 7,
   /**
    * The sender has a connection with a session to the node that the content names (text). This item and the next three go
-   * from one node to another. Versions that do not know them ignore them.
+   * from one node to another.
    */
   reached: 8,
   /** That session has ended, or its connection is silent, so items for the node may be lost. */
@@ -76,10 +76,7 @@ export function readFacts(reader: ByteReader): ProgramFacts {
   return { name: reader.text(), id: reader.text(), attempt: reader.u32(), info: reader.blob().slice() }
 }
 
-/**
- * `[more u32, total u53, (session u32, other u32, from u53, home text)?]`. Programs before version 0.3.0 write and read
- * only `more`. Their nodes relay no other type of item, so the greeting is a part of this one.
- */
+/** `[more u32, total u53, (session u32, other u32, from u53, home text)?]` */
 export interface Receipt {
   /** How many bytes of messages the sender has received since its last receipt. */
   readonly more: number
@@ -116,7 +113,6 @@ export function encodeReceipt({ more, total = 0, greeting }: Receipt): Uint8Arra
 export function readReceipt(item: Uint8Array): Receipt {
   const reader = new ByteReader(item, ITEM_HEAD_BYTES)
   const more = reader.u32()
-  if (reader.remaining === 0) return { more }
   const total = reader.u53()
   if (reader.remaining === 0) return { more, total }
   const greeting = { session: reader.u32(), other: reader.u32(), from: reader.u53(), home: reader.text() }

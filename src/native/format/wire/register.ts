@@ -21,7 +21,7 @@ export interface Rounds {
 interface Conditions {
   /** The present revision, 0 for "only if absent", or undefined for any. */
   readonly ifRevision: number | undefined
-  /** Needs level 5. Default: any round. */
+  /** Default: any round. */
   readonly rounds?: Rounds | undefined
 }
 

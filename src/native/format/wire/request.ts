@@ -6,7 +6,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../base/binar
 export const FRAME = {
   requests: 1,
   replies: 2,
-  /** The epoch (u53) of the shard map by which the sender routes its next requests. Version 0.1.0 ignores it. */
+  /** The epoch (u53) of the shard map by which the sender routes its next requests. */
   epoch: 3,
   introduction: 16,
   envelope: 17,
@@ -21,8 +21,6 @@ export const FRAME = {
   readiness: 21,
   /** Items about programs: `[to u32, item blob] …`; see `native/format/wire/program.ts`. */
   programs: 22,
-  /** Measures a round trip for a version before 0.5.0: whether it is the reply (u8), and the asker's time (f64). */
-  echo: 23,
   /** The groups that the sender leads: `[group u32, term u53] …`. */
   leaders: 24,
   /** A message between replicas of eventually consistent maps; see `native/engine/protocol/eventual/message.ts`. */
@@ -31,27 +29,27 @@ export const FRAME = {
   paxos: 26,
   /** A step of the comparison of a group's replicas; see `native/engine/cluster/snapshot/comparison.ts`. */
   digest: 27,
-  /** The sender has heard nothing from the receiver for a second. Versions that do not know the frame ignore it. */
+  /** The sender has heard nothing from the receiver for a second. */
   unheard: 28,
-  /** Asks for the receiver's monotonic time; contains the sender's (f64). Versions that do not know it ignore it. */
+  /** Asks for the receiver's monotonic time; contains the sender's (f64). */
   clock: 29,
   /**
    * Answers `clock`: the time in the question, then the sender's monotonic time and its wall clock (each f64), then its
    * score; see `native/engine/wire/score.ts`.
    */
   clockReply: 30,
-  /** The sender's load (level 5): `[busy f64, rate f64, capacity f64]`; see `cluster/node/contact/spreading.ts`. */
+  /** The sender's load: `[busy f64, rate f64, capacity f64]`; see `cluster/node/contact/spreading.ts`. */
   load: 31,
   /**
-   * Asks whether the receiver follows the sender (level 5): `[start f64, number u53]`, whether the reads have met writes
+   * Asks whether the receiver follows the sender: `[start f64, number u53]`, whether the reads have met writes
    * (u8), then `[group u32, term u53] …`.
    */
   round: 32,
   /** Answers `round`: its start and number, and whether the sender follows in all its groups (u8). */
   roundReply: 33,
-  /** The sender stops, and dials the receiver when it starts again. Versions that do not know the frame ignore it. */
+  /** The sender stops, and dials the receiver when it starts again. */
   farewell: 40,
-  /** A part of a copy's frame (level 6): whether it is the last one (u8), then its bytes; see `contact/copy-lane.ts`. */
+  /** A part of a copy's frame: whether it is the last one (u8), then its bytes; see `contact/copy-lane.ts`. */
   part: 44,
   /** How many parts (u32) have arrived since the last frame of this type. */
   partsArrived: 45,
@@ -59,16 +57,13 @@ export const FRAME = {
 
 /**
  * Stands in place of the greatest age of a local read. The node then answers only if it reaches no majority of the
- * group, however old its replica is. Otherwise it names the leader. Earlier versions refuse.
+ * group, however old its replica is. Otherwise it names the leader.
  */
 export const ONLY_WHEN_CUT_OFF = -1
 
 /** The operations of requests. Each comment names the bytes of the request, then the reply. */
 export const OPERATION = {
-  /**
-   * Asks whether the node is alive. The request has no bytes. Any reply proves it, also the refusal of an earlier
-   * version.
-   */
+  /** Asks whether the node is alive. The request has no bytes. Any reply proves it. */
   ping: 0,
   /** A machine command for the shard's log. */
   command: 1,
@@ -162,22 +157,22 @@ export const OPERATION = {
   commandOnAll: 28,
   /** Shows that a joined program is alive, although it sends nothing: its id (text). Any node answers, with no bytes. */
   vouch: 29,
-  /** Like `eventual`, for a request that lets a key expire. Version 0.2.0 refuses it, and so cannot ignore the time. */
+  /** Like `eventual`, for a request that lets a key expire. */
   eventualTimed: 30,
   /** Begins a stream of the changes of an eventually consistent map; see `native/format/wire/eventual.ts`. */
   eventualWatch: 31,
-  /** A write of a map without a leader that needs a valid token; see `fencing-token.ts`. From level 5 on. */
+  /** A write of a map without a leader that needs a valid token; see `fencing-token.ts`. */
   fenced: 32,
-  /** Like `command`, but a node takes it even without memory or disk space, because it ends work. From level 6 on. */
+  /** Like `command`, but a node takes it even without memory or disk space, because it ends work. */
   relief: 33,
   /**
    * A linearizable read that a follower forwards to its leader: the group (u32), the follower's term (u53), then the
-   * read's operation (u8) and bytes. Only nodes send it, from level 6 on.
+   * read's operation (u8) and bytes. Only nodes send it.
    */
   witnessedRead: 36,
-  /** Both rounds of a commit, for the leader of its home; see `native/format/wire/commit.ts`. From level 6 on. */
+  /** Both rounds of a commit, for the leader of its home; see `native/format/wire/commit.ts`. */
   commit: 37,
-  /** Like `query`, but the answer may begin with its moment; see `native/format/wire/moment.ts`. From level 6 on. */
+  /** Like `query`, but the answer may begin with its moment; see `native/format/wire/moment.ts`. */
   markedQuery: 38,
   /**
    * Opens a stream that shows that the holder of an ephemeral lease is connected: the lease (u53), and whether the holder runs
@@ -224,8 +219,7 @@ export const NO_SHARD = -1
 /**
  * A request; `bytes` is a view of its frame.
  *
- * A frame contains the shard's number plus 1, or 0 if the request is for no shard. Version 0.1.0 reads this field as
- * the number of a group. That is correct there, because shard 0 belongs to group 1, shard 1 to group 2, and so on.
+ * A frame contains the shard's number plus 1, or 0 if the request is for no shard.
  */
 export interface Request {
   readonly id: number
@@ -283,12 +277,11 @@ export interface WatchRequest {
   readonly revision: number
   /** How many bytes of events the leader may send before it needs more credit. */
   readonly creditBytes: number
-  /** Whether the client reads the traces of changes. Version 0.1.0 neither sends nor reads this last byte. */
-  readonly readsTraces?: boolean
-  /** Whether the client only observes a lock, and does not wait for it. A bit of the same byte says this. */
+  /** Whether the client only observes a lock, and does not wait for it. Only nodes of version 0.5.0 ask. */
   readonly isObserver?: boolean | undefined
 }
 
+/** The bits of a watch's last byte. The first is always set. */
 const READS_TRACES = 1
 const OBSERVER = 2
 
@@ -298,7 +291,7 @@ export function writeWatchRequest(writer: ByteWriter, watch: WatchRequest): void
   writer.text(watch.until)
   writer.u53(watch.revision)
   writer.u32(watch.creditBytes)
-  if (watch.readsTraces === true) writer.u8(READS_TRACES | (watch.isObserver === true ? OBSERVER : 0))
+  writer.u8(READS_TRACES | (watch.isObserver === true ? OBSERVER : 0))
 }
 
 export function readWatchRequest(reader: ByteReader): WatchRequest {
@@ -308,8 +301,7 @@ export function readWatchRequest(reader: ByteReader): WatchRequest {
     until: reader.text(),
     revision: reader.u53(),
     creditBytes: reader.u32(),
-    readsTraces: reader.remaining > 0,
-    isObserver: reader.remaining > 0 && (reader.u8() & OBSERVER) !== 0,
+    isObserver: (reader.u8() & OBSERVER) !== 0,
   }
 }
 

@@ -1,6 +1,6 @@
 /** Encodes subscriptions: streams of one partition's records from an offset on, with flow control by credit. */
 
-import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 
 export interface SubscribeRequest {
   readonly topic: string
@@ -9,28 +9,28 @@ export interface SubscribeRequest {
   readonly creditBytes: number
   /**
    * The leader's time of the newest record that the reader knows, 0 for none. It shows whether the topic was deleted
-   * and created again since. Clients of version 0.1.0 leave it out.
+   * and created again since.
    */
-  readonly seen?: number | undefined
-  /** Whether the reader understands events about deleted records. Clients before version 0.3.0 do not. */
-  readonly hearsOfSkips?: boolean
+  readonly seen: number
 }
+
+/** The last byte of a request: the reader understands events about deleted records. */
+const HEARS_OF_SKIPS = 1
 
 export function writeSubscribeRequest(writer: ByteWriter, request: SubscribeRequest): void {
   writer.text(request.topic)
   writer.u32(request.partition)
   writer.u53(request.offset)
   writer.u32(request.creditBytes)
-  if (request.seen === undefined) return
   writer.u53(request.seen)
-  if (request.hearsOfSkips === true) writer.u8(1)
+  writer.u8(HEARS_OF_SKIPS)
 }
 
 export function readSubscribeRequest(reader: ByteReader): SubscribeRequest {
   const asked = { topic: reader.text(), partition: reader.u32(), offset: reader.u53(), creditBytes: reader.u32() }
-  if (reader.remaining === 0) return asked
   const seen = reader.u53()
-  return reader.remaining === 0 ? { ...asked, seen } : { ...asked, seen, hearsOfSkips: reader.u8() === 1 }
+  if (reader.u8() !== HEARS_OF_SKIPS) throw malformed(`a subscription must end with the byte ${HEARS_OF_SKIPS}`)
+  return { ...asked, seen }
 }
 
 /**

@@ -3,6 +3,7 @@
 import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { malformed } from '../../../base/binary/bytes.ts'
 import { type KeyPoint, readPoint, writePoint } from '../../../base/key/key-interval.ts'
+import { LOWEST_LEVEL } from '../command/level.ts'
 
 export interface TopologyNode {
   readonly node: string
@@ -17,7 +18,7 @@ export interface ShardOwner {
   readonly leader: string
   /** The Raft term of the group. Terms of different groups cannot be compared. */
   readonly term: number
-  /** How many nodes have an acknowledged write, at least; 0 if the sender does not tell. */
+  /** How many nodes have an acknowledged write, at least. */
   readonly copies: number
 }
 
@@ -34,20 +35,20 @@ export interface Topology {
   /** Indexed by the number of the shard. */
   readonly shards: readonly ShardOwner[]
   readonly durability: 'disk' | 'os' | 'memory'
-  /** The level that the members have agreed on (`native/format/command/level.ts`); 0 from a node of version 0.1.0. */
+  /** The level that the members have agreed on (`native/format/command/level.ts`). */
   readonly level: number
   /** Whether programs should report spans to this node. */
   readonly collectsSpans: boolean
   /**
    * A number that follows from the founders of the cluster: another cluster of the same name has another one. 0 before
-   * the cluster is founded, and from a node of version 0.1.0.
+   * the cluster is founded.
    */
   readonly identity: number
   /** The shards with intervals of keys, in order. Default: none. */
   readonly ranges?: readonly RangeOwner[]
   /** The shards that had intervals, and still know the outcomes of their writes. Default: none. */
   readonly spares?: readonly RangeOwner[]
-  /** The time of a majority of the nodes' clocks, in milliseconds since 1970. Absent from a node before version 0.4.0. */
+  /** The time of a majority of the nodes' clocks, in milliseconds since 1970. */
   readonly time?: number
   /** The hash shards of which the sender reaches no majority. It is sent only with `time`. Default: none. */
   readonly down?: readonly number[]
@@ -76,7 +77,7 @@ export interface RangeOwner extends ShardOwner {
 export const DURABILITIES = ['disk', 'os', 'memory'] as const
 const COUNT_LIMIT = 65_536
 
-/** Whether two topologies are of different clusters. Those of version 0.1.0 only have a name. */
+/** Whether two topologies are of different clusters. */
 export function isOtherCluster(known: Topology | undefined, found: Topology): boolean {
   if (known === undefined) return false
   const isOther = known.identity !== found.identity && known.identity > 0 && found.identity > 0
@@ -130,9 +131,8 @@ function writeOwner(writer: ByteWriter, { group, leader, term, replicas }: Shard
 }
 
 /**
- * Reads a topology. Nodes of version 0.1.0 send a list of groups, then the group of each shard. Clients of that version
- * send requests to these groups. So this version lists its shards there, each as a group of its own, and adds the true
- * groups at the end.
+ * Reads a topology. It first lists each shard as a group of its own, and has the true groups after the level. A node
+ * below the lowest level counts as one without shards, so that a client waits until the level has risen.
  */
 export function readTopology(reader: ByteReader): Topology {
   const cluster = reader.text()
@@ -144,36 +144,26 @@ export function readTopology(reader: ByteReader): Topology {
   const nodes = list(reader, () => ({ node: reader.text(), address: reader.text() }))
   const owners = new Map(list(reader, () => readOwner(reader)).map((owner) => [owner.group, owner]))
   const listed = list(reader, () => reader.u32())
-  const level = reader.remaining > 0 ? reader.u8() : 0
+  const level = reader.u8()
+  const head = { cluster, epoch, self, durability, nodes, level }
+  if (level < LOWEST_LEVEL) return { ...head, shards: [], collectsSpans: false, identity: 0 }
   const shards = listed.map((number) => {
     const owner = owners.get(number)
     if (owner === undefined) throw malformed('a topology must have the group of each shard')
-    return reader.remaining > 0 ? { ...owner, group: reader.u32() } : owner
+    return { ...owner, group: reader.u32() }
   })
-  const collectsSpans = reader.remaining > 0 && reader.u8() === 1
-  const identity = reader.remaining > 0 ? reader.u32() : 0
-  const counted = shards.map((owner) => (reader.remaining > 0 ? { ...owner, copies: reader.u32() } : owner))
+  const collectsSpans = reader.u8() === 1
+  const identity = reader.u32()
+  const counted = shards.map((owner) => ({ ...owner, copies: reader.u32() }))
   const readRange = (): RangeOwner => ({
     shard: reader.u32(),
     from: readPoint(reader),
     ...readOwner(reader),
     copies: reader.u32(),
   })
-  const ranges = reader.remaining > 0 ? list(reader, readRange) : []
-  const spares = reader.remaining > 0 ? list(reader, readRange) : []
-  const known = {
-    cluster,
-    epoch,
-    self,
-    durability,
-    nodes,
-    shards: counted,
-    level,
-    collectsSpans,
-    identity,
-    ranges,
-    spares,
-  }
+  const ranges = list(reader, readRange)
+  const spares = list(reader, readRange)
+  const known = { ...head, shards: counted, collectsSpans, identity, ranges, spares }
   const timed = reader.remaining > 0 ? { ...known, time: reader.f64() } : known
   const told = reader.remaining > 0 ? { ...timed, down: list(reader, () => reader.u32()) } : timed
   return reader.remaining > 0 ? { ...told, trouble: reader.u8() } : told

@@ -2,7 +2,6 @@
 
 import { namesOf } from '../../../api/runtime/health.ts'
 import { type ClusterStatus, type CriticalZone, isServing } from '../../../contract/model/status.ts'
-import { LEVEL_0_3 } from '../../../native/format/command/level.ts'
 
 interface ZoneProblem {
   readonly code: string
@@ -48,8 +47,7 @@ export function describeLoss({ zone, stops }: CriticalZone): string {
   return `the loss of the zone ${zone} would stop ${list}`
 }
 
-function remedyOf({ members, groups, level = 0 }: ClusterStatus): string {
-  if (level < LEVEL_0_3) return 'Replicas follow the zones only after the upgrade: finish it.'
+function remedyOf({ members, groups }: ClusterStatus): string {
   const staying = members.filter(({ isLeaving }) => isLeaving !== true)
   const zones = staying.map(({ node, zone }) => zone ?? `of ${node}`)
   const count = new Set(zones).size

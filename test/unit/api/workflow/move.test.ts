@@ -2,7 +2,6 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { INDEX } from '../../../../src/api/workflow/history/index-entry.ts'
-import { ValueCodec } from '../../../../src/base/value/codec.ts'
 import { defineQuery, defineUpdate, defineWorkflow, type Troupe, TroupeError } from '../../../../src/entry/index.ts'
 import { openWorld, replacing } from '../entity/world.ts'
 import { all, never, Stage } from './stage.ts'
@@ -164,13 +163,6 @@ test('a move stores its stragglers again after a failure', async () => {
       ? Promise.reject(new TroupeError('NO_QUORUM', 'away'))
       : commit()
   expect(await probe((await joinBusy()).a)).toEqual({ aa: 8, bb: 8 })
-})
-
-test('busy shards stay while a program of version 0.3.0 could take them', async () => {
-  const offers = [{ name: 'workflow w', version: 1, handlers: ['command', 'result'] }]
-  const deaf = { joined: () => {}, left: () => {}, received: () => {}, hasRoom: () => {} }
-  stage.world.driver.peers.join('workflows', new ValueCodec().encode({ id: 'old', offers }), deaf)
-  expect(await probe((await joinBusy()).a)).toEqual({ aa: 16 })
 })
 
 /** An engine that scans single shards. A change of `layout` puts all keys into other shards, as a migration does. */

@@ -96,19 +96,6 @@ describe('a call', () => {
     expect(await world.time.until(codeOf(world.driver().maps.set('m', 'a', text('1'), {})))).toBe('OVERLOADED')
   })
 
-  test.each(['leader', 'all'] as const)(
-    'a node that does not know `ack: %s` refuses the write, with a remedy',
-    async (ack) => {
-      const world = new World()
-      world.conduct = (_, { operation }) => (operation > OPERATION.register ? 'unsupported' : 'answer')
-      const write = Promise.resolve(world.driver().maps.writeWithAck?.('m', 'a', text('1'), { ack }))
-      expect(await world.time.until(rejectionOf(write))).toMatchObject({
-        code: 'UNSUPPORTED',
-        message: expect.stringContaining(`does not know \`ack: '${ack}'\`: upgrade all nodes`),
-      })
-    },
-  )
-
   test('a call with an invalid timeout, or a question about an invalid operation id, rejects with INVALID_ARGUMENT', async () => {
     const world = new World()
     const driver = world.driver()

@@ -4,7 +4,8 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
-import type { NodeId } from '../../../../src/base/identity.ts'
+import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
+import { encodeManifest, NO_MANIFEST } from '../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { DirectoryLock } from '../../../../src/platform/disk/directory-lock.ts'
 import { DirectoryDisk } from '../../../../src/platform/disk/disk.ts'
 import { withIdleDirectory } from '../../../../src/platform/disk/idle-directory.ts'
@@ -111,7 +112,7 @@ describe('a data directory', () => {
     'a damaged file `%s` without an intact copy is refused, and the error names it',
     async (...files) => {
       const first = await openStorage(settings())
-      await new Promise((done) => first.manifest.replace(Uint8Array.of(1, 2, 3), done))
+      await new Promise((done) => first.manifest.replace(encodeManifest(NO_MANIFEST), done))
       await first.close()
       for (const file of files) damage(file)
       const [file] = files
@@ -143,9 +144,10 @@ describe('a manifest', () => {
   test('if a node writes several versions of its manifest file at once, the last one is on disk when all writes are confirmed', async () => {
     const storage = await openStorage(settings())
     const confirmed: number[] = []
+    const version = (at: number): Uint8Array => encodeManifest({ ...NO_MANIFEST, left: [at as GroupId] })
     const writes = Array.from({ length: 20 }, (_, at) => {
       return new Promise<void>((resolve, reject) => {
-        storage.manifest.replace(Uint8Array.of(at), (error) => {
+        storage.manifest.replace(version(at), (error) => {
           confirmed.push(at)
           if (error === undefined) resolve()
           else reject(error)
@@ -156,7 +158,7 @@ describe('a manifest', () => {
     expect(confirmed).toEqual(Array.from({ length: 20 }, (_, at) => at))
     await storage.close()
     const again = await openStorage(settings())
-    expect(again.manifest.read()).toEqual(Uint8Array.of(19))
+    expect(again.manifest.read()).toEqual(version(19))
     await again.close()
   })
 })

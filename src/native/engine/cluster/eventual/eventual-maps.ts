@@ -9,7 +9,7 @@ import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
-import { type Page, withTtl } from '../../../../contract/model/eventual/page.ts'
+import { withTtl } from '../../../../contract/model/eventual/page.ts'
 import { isAddition } from '../../../../contract/model/eventual/step.ts'
 import {
   type EventualRequest,
@@ -381,7 +381,7 @@ export class EventualMaps {
       else {
         const room = { entries: request.limit, bytes: PAGE_BYTES }
         const page = readPage(this.#replica, request.selection, room)
-        writePage(answer, request.readsDeadlines === true ? page : withoutDeadlines(page))
+        writePage(answer, page)
       }
       source.reply(id, REPLY.answered, answer.take())
     } catch (error) {
@@ -549,10 +549,6 @@ function neededForBackup(missing: readonly string[], without: readonly string[])
       'consistent maps. Start the missing nodes, allow more time, or leave such writes out with ' +
       `--without ${[...without, ...missing].join(',')}`,
   )
-}
-
-function withoutDeadlines({ entries, next }: Page): Page {
-  return { entries: entries.map(({ key, items }) => ({ key, items: withTtl(items).items })), next }
 }
 
 /** Names the key of a write; undefined for other requests. */

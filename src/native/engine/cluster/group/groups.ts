@@ -5,7 +5,7 @@ import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity
 import type { Random } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
-import { expectLevel, FIRST_LEVEL, LEVEL_0_3, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
+import { expectLevel, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import type { Placed } from '../../../format/sharding/placement.ts'
 import { allRanges, type RangeShard } from '../../../format/sharding/ranges.ts'
 import { createShardMap, firstPlacesOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
@@ -424,16 +424,15 @@ export class Groups {
     const isRaised = level > this.#level
     if (isRaised) expectLevel('the members have agreed on entries', level, this.#settings.level)
     this.#level = Math.max(level, this.#level)
-    this.reviewLevel()
-    if (shardMap === undefined && meta.isLeader) {
-      const zones = this.#handlers.commonLevel() >= LEVEL_0_3 ? this.#handlers.zones() : new Map<string, string>()
-      proposeFirstShardMap(meta, createShardMap(this.#settings, this.#founders, zones))
-    }
     const isNewer = shardMap !== undefined && shardMap.epoch > (this.#shardMap?.epoch ?? 0)
     if (isNewer) this.#own(shardMap)
     const isChanged = members !== undefined && members.version > this.#members.version
     if (isChanged) this.#follow(members)
-    if (isNewer || isRaised || isChanged) this.#handlers.decided(this.#shardMap, level, this.#members)
+    // The level comes before the first shard map, so that each shard of a new cluster begins with it.
+    this.reviewLevel()
+    if (shardMap === undefined && meta.isLeader)
+      proposeFirstShardMap(meta, createShardMap(this.#settings, this.#founders, this.#handlers.zones()))
+    if (isNewer || isRaised || isChanged) this.#handlers.decided(this.#shardMap, this.#level, this.#members)
   }
 
   #follow(members: MemberList): void {
@@ -444,18 +443,21 @@ export class Groups {
   }
 
   /** Whether only an operator raises the level. A new cluster has no version to go back to, and does not wait. */
-  get isLevelHeld(): boolean {
-    return this.#settings.holdsLevel === true && this.#level > FIRST_LEVEL
+  get #isLevelHeld(): boolean {
+    return this.#settings.holdsLevel === true && this.#shardMap !== undefined
   }
 
   #awaitsLevel(): boolean {
-    if (this.#level >= LEVEL_0_6 || this.#settings.level < LEVEL_0_6 || this.isLevelHeld) return false
+    if (this.#level >= LEVEL_0_6 || this.#settings.level < LEVEL_0_6 || this.#isLevelHeld) return false
     const wait = LEVEL_WAIT_MS[this.#handlers.commonLevel() >= LEVEL_0_6 ? 'known' : 'unknown']
     return this.#resources.clock.now() < this.#startedAt + wait
   }
 
   reviewLevel(): void {
-    if (!this.isLevelHeld) this.raiseLevel()
+    const { meta } = this
+    if (meta?.isLeader !== true || (!this.#isLevelHeld && this.raiseLevel())) return
+    // This node starts at the lowest level without an agreement. Members of version 0.5.0 learn it only from the log.
+    proposeLevel(meta, this.#level)
   }
 
   /**

@@ -5,7 +5,7 @@ import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { FinishedMove } from '../../../../contract/model/moves.ts'
 import { anonymousCommand, COMMAND, decodeGetReply, encodeGet, encodeSet } from '../../../format/command/command.ts'
-import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
 import { decodeShardMap, encodeShardMap, type ShardMap } from '../../../format/sharding/shard-map.ts'
 import { NO_SHARD, OPERATION } from '../../../format/wire/request.ts'
 import type { Acceptors } from '../../protocol/paxos/acceptors.ts'
@@ -39,16 +39,15 @@ export function proposeFirstShardMap(meta: Group, shardMap: ShardMap): void {
   propose(meta, SHARD_MAP_KEY, { value: encodeShardMap(shardMap), ifRevision: 0 })
 }
 
-/** Returns the agreed level as of the last entry of the meta group's log that this replica has executed. */
+/** Returns the agreed level as of the last entry of the meta group's log that this replica has executed; 0 for none. */
 export function appliedLevel(meta: Group): Level {
-  return get(meta, LEVEL_KEY).value?.[0] ?? FIRST_LEVEL
+  return get(meta, LEVEL_KEY).value?.[0] ?? 0
 }
 
 /** Proposes a level. Has no effect unless it is above the present one. */
 export function proposeLevel(meta: Group, level: Level): void {
   const { revision, value } = get(meta, LEVEL_KEY)
-  if (level > (value?.[0] ?? FIRST_LEVEL))
-    propose(meta, LEVEL_KEY, { value: Uint8Array.of(level), ifRevision: revision })
+  if (level > (value?.[0] ?? 0)) propose(meta, LEVEL_KEY, { value: Uint8Array.of(level), ifRevision: revision })
 }
 
 /**

@@ -6,11 +6,10 @@ import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
 import { type LeaderMicros, nameShard, withDate } from '../../../format/command/batch.ts'
-import { commandsOfBundle } from '../../../format/command/bundle.ts'
 import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
 import { readLeaseIds } from '../../../format/command/lease.ts'
-import { LEVEL_0_3, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
 import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { withMoment } from '../../../format/wire/moment.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
@@ -115,7 +114,6 @@ export class ShardReplica {
       machine,
       clock: ports.clock,
       majority: ports.majority,
-      level: ports.level,
       voters: ports.voters,
     })
     // Begin each object with a named field. Otherwise V8 gives the ports of each shard another shape, which is slow.
@@ -168,18 +166,8 @@ export class ShardReplica {
     const prepared = preparedId(bytes)
     if (prepared !== undefined) this.tasks.intents.preparing(source, prepared)
     if (this.machine.isClosed && bytes[0] !== COMMAND.restore) source.reply(id, REPLY.refused, CLOSED_SHARD)
-    else if (bytes[0] === COMMAND.bundle && this.#ports.level() < LEVEL_0_3) this.#addApart(source, request)
     else if (operation === OPERATION.command || operation === OPERATION.relief) this.add(source, id, bytes)
     else this.#addWithAck(source, request)
-  }
-
-  /**
-   * Adds a bundle that came before this leader has heard of the cluster's level. The shard may refuse it, and later
-   * commands would then overtake its parts. So the parts go first, and their session keeps the replies.
-   */
-  #addApart(source: Source, { id, bytes }: Request): void {
-    for (const part of commandsOfBundle(bytes)) this.add({ reply: () => {} }, id, part)
-    this.add(source, id, bytes)
   }
 
   #addWithAck(source: Source, { id, operation, bytes }: Request): void {

@@ -6,7 +6,7 @@
 
 import { type Millis, type TimePorts, type Timer, untilBeat } from '../../../../base/time.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
-import { encodeLeaseRemaining, GRANT_MAP, LEASE_COMMAND, LOCK_MAP } from '../../../format/command/lease.ts'
+import { encodeLeaseRemaining, GRANT_MAP, LEASE_COMMAND } from '../../../format/command/lease.ts'
 import type { LeaseView } from '../../machine/table/leader-view.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
@@ -57,11 +57,8 @@ export class Candidates {
 
   #review(): void {
     const absent = new Set<number>()
-    for (const { lease, lock } of this.#ports.leases().waiters()) {
-      // Clients of version 0.1.0 watch the lock itself instead of its grants.
-      const isThere = this.#ports.isWatched(GRANT_MAP, `${lease}`) || this.#ports.isWatched(LOCK_MAP, lock)
-      if (!isThere) absent.add(lease)
-    }
+    for (const { lease } of this.#ports.leases().waiters())
+      if (!this.#ports.isWatched(GRANT_MAP, `${lease}`)) absent.add(lease)
     const dead = [...absent].filter((lease) => this.#absent.has(lease))
     this.#absent = absent
     if (dead.length > 0) {

@@ -89,13 +89,10 @@ export class Consumer implements Member {
   #lastPoll: Millis
   readonly #event = new ByteWriter(1024)
   isClosed = false
-  /** Whether the consumer reports which handlers begin; a client of version 0.1.0 does not. */
+  /** Whether the consumer reports which handlers begin. */
   readonly reportsStarts: boolean
   /** See `ConsumeRequest.isolates`. */
   readonly isolates: boolean
-  /** Whether the client is newer than version 0.1.0, and understands the notes that precede some deliveries. */
-  readonly #isCurrent: boolean
-  readonly #readsPriorities: boolean
   /**
    * Whether a lease of the consumer has expired, and it has sent nothing since. It gets no messages until it sends
    * something.
@@ -115,8 +112,6 @@ export class Consumer implements Member {
     this.name = request.consumer
     this.reportsStarts = request.claims !== undefined
     this.isolates = request.isolates === true
-    this.#isCurrent = request.readsSentIds === true
-    this.#readsPriorities = request.readsPriorities === true
     this.consumption = request.consumption
     this.serial = request.serial ?? 0
     this.#credit = Math.min(request.credit, CREDIT_LIMIT)
@@ -149,7 +144,7 @@ export class Consumer implements Member {
 
   begin(lease: Lease, message: HeldMessage): void {
     this.take(lease)
-    if (this.#isCurrent) this.#announce(message)
+    this.#announce(message)
     writeDelivery(this.#event, message, lease)
     if (this.#event.length >= EVENT_BYTES) this.flush()
   }
@@ -208,7 +203,7 @@ export class Consumer implements Member {
   }
 
   tellMoreWait(priority: number): void {
-    this.source.reply(this.id, REPLY.event, priority > 0 && this.#readsPriorities ? moreWaitEvent(priority) : MORE_WAIT)
+    this.source.reply(this.id, REPLY.event, priority > 0 ? moreWaitEvent(priority) : MORE_WAIT)
   }
 
   tellNoneWaits(): void {

@@ -17,7 +17,6 @@ import {
   readHead,
   STATUS,
 } from '../../../format/command/command.ts'
-import { LEVEL_0_2, type Level } from '../../../format/command/level.ts'
 import type { Bar } from '../../../format/command/migration.ts'
 import { encodeRetry, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import {
@@ -42,7 +41,6 @@ import { DueTimer, type LeaderPorts, type TimerPorts } from './leader-time.ts'
 
 export interface DeliveryPorts extends LeaderPorts {
   queues(): QueueView
-  level(): Level
   /** Returns the handover note of the last leader, if it has arrived. */
   inherited(): HandoverNote | undefined
   /** Returns the mark by which a migration bars a queue. */
@@ -586,7 +584,7 @@ export class Deliveries {
     const { name, queue, isClosed, isolates } = consumer
     const queues = this.#ports.queues()
     const losses = queues.lossesOf(queue, message)
-    const isSpared = isolates && losses < PRIME_LOSSES && this.#ports.level() >= LEVEL_0_2
+    const isSpared = isolates && losses < PRIME_LOSSES
     const kind = isSpared ? QUEUE_COMMAND.postpone : QUEUE_COMMAND.retry
     const error = lossRecord(name, isClosed, losses)
     const delay = queues.backoffOf(queue, message)

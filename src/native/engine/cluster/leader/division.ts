@@ -20,7 +20,6 @@ import {
   type Tally,
   writeTaking,
 } from '../../../format/command/interval.ts'
-import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { marksCommand } from '../../../format/command/map-mark.ts'
 import { markingCommand } from '../../../format/command/migration.ts'
 import { REPLY } from '../../../format/wire/request.ts'
@@ -89,8 +88,6 @@ const EVERY_MAP = new EveryMap()
 export interface DivisionPorts extends Omit<LeaderPorts, 'time'> {
   readonly machine: Machine
   readonly shards: ShardSender
-  /** The level that the members have agreed on. */
-  level(): Level
 }
 
 export class Division {
@@ -281,7 +278,7 @@ export class Division {
       sealed: view.intervals.sealed?.revision ?? newest,
       newest,
       interval: this.#handover,
-      source: this.#ports.level() < LEVEL_0_4 ? undefined : { time, lead: calendar.lead },
+      source: { time, lead: calendar.lead },
     })
     this.#load(INTERVAL_COMMAND.take, writer.take(0), () => {
       this.#orders.report(tally)

@@ -7,7 +7,6 @@ import type { NodeId } from '../../../../base/identity.ts'
 import type { Clock, Millis, TimePorts, Timer, WallMillis } from '../../../../base/time.ts'
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
 import { capped, DOUBT, FIRST_DATE, type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
-import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import type { Machine } from '../../machine/machine.ts'
 import { GROSS_MICROS } from '../../machine/table/calendar.ts'
 import type { ReplyTarget } from '../stream/source.ts'
@@ -22,8 +21,6 @@ export interface LeaderTimePorts {
   readonly clock: Clock
   readonly majority: MajorityClock
   readonly machine: Pick<Machine, 'time' | 'calendar'>
-  /** The level that the members have agreed on. */
-  level(): Level
   /** The voters of the shard, with this node. */
   voters(): readonly NodeId[]
 }
@@ -109,7 +106,7 @@ export class LeaderTime {
     if (!this.#isSynchronized) return NEVER
     const now = this.#read()
     if (this.#sleptMs > this.#issuedSleptMs || this.#correction(now) !== undefined) return 0
-    if (this.#side === 0 || this.#ports.level() < LEVEL_0_4) return NEVER
+    if (this.#side === 0) return NEVER
     return Math.ceil(this.#carried(this.#apartSince + TRUST_MS)) * 1000
   }
 
@@ -157,8 +154,8 @@ export class LeaderTime {
     const [carried, lead] = [this.#carried(now), this.#lead]
     if (machine.calendar.doubt !== DOUBT.none) return carried
     const confirmed = majority.earliestAfter(machine.time / 1000 - lead, now, this.#ports.voters())
-    // Earlier versions do not tell their wall clocks, and a new shard has nothing to lose.
-    const trustsOwn = mayTrustOwn || machine.time === 0 || this.#ports.level() < LEVEL_0_4
+    // A new shard has nothing to lose.
+    const trustsOwn = mayTrustOwn || machine.time === 0
     const date = trustsOwn && !Number.isFinite(confirmed) ? this.#clock.wallTime() : confirmed
     // A lead may also come from clocks that were behind, and are right now. The nearer of both explanations counts.
     return Math.max(carried, date > carried - lead / 2 ? date : date + lead)
@@ -168,19 +165,12 @@ export class LeaderTime {
     const { majority } = this.#ports
     const carried = this.#carried(now)
     const date = carried - this.#lead
-    const isStrict = this.#ports.level() >= LEVEL_0_4
-    const earliest = majority.earliest(now)
-    const isAlone = !isStrict && !Number.isFinite(earliest)
-    const nearest = isAlone ? this.#clock.wallTime() : Math.min(Math.max(date, earliest), majority.latest(now))
-    const difference = nearest - date
-    // Lower levels cannot correct the calendar. There the time itself jumps, or runs slowly until the clocks have caught up.
-    if (!isStrict && this.#hasStayed(difference, now) && difference > 0) return carried + difference
-    if (isStrict && Math.abs(difference) > TOLERANCE_MS) return carried
+    const difference = Math.min(Math.max(date, majority.earliest(now)), majority.latest(now)) - date
+    if (Math.abs(difference) > TOLERANCE_MS) return carried
     return carried + Math.min(Math.abs(difference), (now - this.#at) * SLEW) * Math.sign(difference)
   }
 
   #correction(now: Millis): LeaderMicros | undefined {
-    if (this.#ports.level() < LEVEL_0_4) return undefined
     const { majority, machine } = this.#ports
     const { doubt } = machine.calendar
     const date = this.#carried(now) - this.#lead

@@ -107,8 +107,7 @@ class Subscription implements TopicFollower {
   creditBytes: number
   isDeleted = false
   #offset: number
-  readonly #seen: number | undefined
-  readonly #hearsOfSkips: boolean
+  readonly #seen: number
   readonly #context: SubscriptionContext
 
   constructor(source: Source, id: number, request: SubscribeRequest, context: SubscriptionContext) {
@@ -119,7 +118,6 @@ class Subscription implements TopicFollower {
     this.creditBytes = request.creditBytes
     this.#offset = request.offset
     this.#seen = request.seen
-    this.#hearsOfSkips = request.hearsOfSkips === true
     this.#context = context
   }
 
@@ -128,18 +126,21 @@ class Subscription implements TopicFollower {
     topics.follow(this)
     this.isDeleted = topics.hasMissedDeletion(this.topic, this.partition, {
       offset: this.#offset,
-      time: this.#seen ?? 0,
+      time: this.#seen,
     })
     this.serve()
   }
 
   serve(): void {
-    if (this.isDeleted && this.#endDeleted()) return
+    if (this.isDeleted) {
+      this.#endDeleted()
+      return
+    }
     const { topic, partition, source } = this
     const topics = this.#context.topics()
     const end = topics.end(topic, partition)
     while (this.creditBytes > 0 && this.#offset < end && !source.isCongested) {
-      const dropped = this.#hearsOfSkips ? topics.dropped(topic, partition, this.#offset) : undefined
+      const dropped = topics.dropped(topic, partition, this.#offset)
       const { records, next } =
         dropped === undefined
           ? topics.read(topic, partition, this.#offset, EVENT_BYTES)
@@ -151,16 +152,11 @@ class Subscription implements TopicFollower {
     }
   }
 
-  /**
-   * Ends the subscription of a deleted topic. Returns false for a client of version 0.1.0 that has read nothing: it
-   * cannot be told, and continues with the new topic of that name.
-   */
-  #endDeleted(): boolean {
+  /** Ends the subscription of a deleted topic. */
+  #endDeleted(): void {
     this.isDeleted = false
-    if (this.#seen === undefined && this.#offset === 0) return false
     this.#context.deleted(this)
     this.#send(0, 0, NO_BYTES)
-    return true
   }
 
   #send(next: number, end: number, records: Uint8Array): void {

@@ -3,7 +3,6 @@
 import { ByteReader, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
-import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
 import { readConsumeRequest, readConsumersRequest, readExtendRequest } from '../../../format/wire/delivery.ts'
 import { encodeHandoverNote, type HandoverNote } from '../../../format/wire/handover-note.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
@@ -28,7 +27,6 @@ export interface LeaderTaskPorts extends LeaderPorts {
   readonly machine: Machine
   readonly shards: ShardSender
   isWatched(map: string, key: string): boolean
-  level(): Level
   peers(): readonly NodeId[]
   lastHeard(peer: NodeId): Millis
   sendHandoverNote(to: NodeId, note: Uint8Array): void
@@ -156,7 +154,7 @@ export class LeaderTasks {
 
   /** Ends the work of a leader for the rest of its term, and tells the other replicas who still has messages. */
   resign(): void {
-    const note = this.#ports.level() >= LEVEL_0_4 ? this.deliveries.handoverNote() : undefined
+    const note = this.deliveries.handoverNote()
     const { absent } = this.#ephemeralLeases
     this.stepDown()
     if (note !== undefined)

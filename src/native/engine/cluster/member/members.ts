@@ -6,7 +6,6 @@
 import { TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { LeaderChange, MemberProgress, PlanRequest } from '../../../../contract/model/member.ts'
-import { LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5 } from '../../../format/command/level.ts'
 import type { Placed } from '../../../format/sharding/placement.ts'
 import { ownerOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import type { Zones } from '../../../format/sharding/zones.ts'
@@ -126,8 +125,8 @@ export class Members {
   /** Takes the next steps that this node is responsible for. Returns whether more will follow soon. */
   review(): boolean {
     const { groups } = this.#ports
-    const { shardMap, meta, level } = groups
-    if (shardMap === undefined || meta === undefined || level < LEVEL_0_2) return false
+    const { shardMap, meta } = groups
+    if (shardMap === undefined || meta === undefined) return false
     const { memberList: list } = groups
     for (const member of list.members) this.#joined(member)
     if (list.copies < this.#ports.copies) this.#askForCopies(meta)
@@ -153,7 +152,7 @@ export class Members {
   /** Stores the zones, addresses and starts of the members, if this node leads. Returns whether any of them is new. */
   #listFacts(meta: Group): boolean {
     const { groups, introductions, transport, isAlive } = this.#ports
-    if (!meta.isLeader || groups.level < LEVEL_0_3) return false
+    if (!meta.isLeader) return false
     const { zones, addresses } = introductions
     const next = withMembers(groups.memberList, ({ node, address, stoppedIn }) => ({
       zone: zones.get(node),
@@ -174,7 +173,7 @@ export class Members {
 
   /** Handles a request on the leader of the meta group. Throws if it must be refused. */
   handle(request: Exclude<MemberRequest, { readonly type: 'acceptor' }>): MemberProgress {
-    const { groups, isAlive } = this.#ports
+    const { groups } = this.#ports
     const { shardMap, meta, memberList: list } = groups
     if (shardMap === undefined || meta?.isLeader !== true) {
       throw new TroupeError('NO_QUORUM', 'no node leads the changes of members at present: try again in a moment')
@@ -198,11 +197,6 @@ export class Members {
       this.#checkMember(request.without)
       return activate(this.#ports, request.without as NodeId | undefined)
     }
-    if (groups.level < LEVEL_0_2) {
-      // A lost node can never be upgraded.
-      const lost = request.type === 'replace' && !isAlive(request.node as NodeId) ? (request.node as NodeId) : undefined
-      return awaitLevel(this.#ports, lost)
-    }
     if (request.type === 'copies') {
       const next = withCopies(list, request.copies)
       if (next !== undefined) proposeMembers(meta, next)
@@ -219,8 +213,6 @@ export class Members {
 
   #tellPlan(request: PlanRequest, { meta, shardMap }: Leading): MemberProgress {
     const { adding = [], removing = [], zones = {} } = request
-    if (Object.keys(zones).length > 0 && this.#ports.groups.level < LEVEL_0_3)
-      throw new TroupeError('UNSUPPORTED', 'zones need a cluster of level 4: finish the upgrade to version 0.3.0 first')
     const state = this.#stateOf(meta, shardMap)
     const present = staying(state.list)
     const known = adding.find((node) => present.includes(node as NodeId))
@@ -250,8 +242,7 @@ export class Members {
       meta.submit({ type: 'transfer', to: successor })
       return { isDone: false, replicas: shardMap.groups.length }
     }
-    const isChoice = 'shard' in change && this.#ports.groups.level >= LEVEL_0_4
-    const next = isChoice ? withChoice(shardMap, moved, change.shard) : moved
+    const next = 'shard' in change ? withChoice(shardMap, moved, change.shard) : moved
     if (next !== undefined) proposeShardMap(meta, next)
     const isNextHub = successor === self && shardMap.groups.some(({ leader }) => leader === self)
     const left = shardMap.groups.filter(({ group }) => {
@@ -292,7 +283,7 @@ export class Members {
     const next =
       withMembers(state.list, (member) => ({ stoppedIn: stopOf(member.node) ?? member.stoppedIn })) ??
       withRoles(state, { ...this.#health, need })
-    if (next !== undefined && this.#ports.groups.level >= LEVEL_0_4) proposeMembers(meta, next)
+    if (next !== undefined) proposeMembers(meta, next)
     return { isDone: next === undefined, replicas: 0 }
   }
 
@@ -363,18 +354,14 @@ export class Members {
     const isPlanned = this.#planned?.list === list && this.#planned.shardMap === shardMap
     const state = this.#stateOf(meta, shardMap)
     const health = this.#health
-    const hasRoles = groups.level >= LEVEL_0_4
-    const recast = hasRoles ? (withRoles(state, health) ?? withoutGone(state, health)) : undefined
+    const recast = withRoles(state, health) ?? withoutGone(state, health)
     if (recast !== undefined) {
       this.#recast(meta, { ...state, list: recast })
       return true
     }
     if (isPlanned && !hasLeavers && this.#candidates.size === 0) return false
-    const entry = entryOf(list, hasRoles ? health : {})
-    // An earlier version would store the list without its zones.
-    const candidates = Array.from(this.#candidates.values(), (candidate) =>
-      groups.level >= LEVEL_0_3 ? { ...candidate, ...entry } : { ...candidate, ...entry, zone: undefined },
-    )
+    const entry = entryOf(list, health)
+    const candidates = Array.from(this.#candidates.values(), (candidate) => ({ ...candidate, ...entry }))
     const members = nextList(state, candidates) ?? listWithoutEmptied(state, candidates, isAlive)
     const { isPaused } = groups.pace.rules
     const map = isPaused ? undefined : nextShardMap(state)
@@ -386,11 +373,11 @@ export class Members {
   }
 
   get #health(): MemberHealth {
-    const { self, choosesRoles, takeOverAfterMs, introductions, readiness, clock, isAlive, groups } = this.#ports
+    const { self, choosesRoles, takeOverAfterMs, introductions, readiness, clock, isAlive } = this.#ports
     return {
       choosesRoles,
       takeOverAfterMs,
-      hasStandbys: choosesRoles === true && groups.level >= LEVEL_0_5,
+      hasStandbys: choosesRoles === true,
       hasCopy: (node) => readiness.hasCopy(node === self ? undefined : node),
       isUpgrading: introductions.isMixed,
       isAble: (node) => isAlive(node) && !readiness.standsAside(node === self ? undefined : node),
@@ -439,40 +426,16 @@ interface ActivationPorts {
  *
  * @param without a member that is down, and whose version does not count
  */
-function activate(ports: ActivationPorts, without: NodeId | undefined): MemberProgress {
-  if (without !== undefined && ports.isAlive(without))
+function activate({ groups, isAlive, introductions }: ActivationPorts, without: NodeId | undefined): MemberProgress {
+  if (without !== undefined && isAlive(without))
     throw new TroupeError('CONFLICT', `${without} is up, so its version counts: upgrade it, or stop it`)
-  if (ports.groups.raiseLevel(without)) return { isDone: false, replicas: 0 }
-  if (!ports.introductions.isMixed) return { isDone: true, replicas: 0 }
-  throw obstacle(ports, without, 'CONFLICT', (node) => `or run \`troupe activate --without ${node}\``)
-}
-
-/**
- * Lets the members agree on their level before a change that needs it. Throws if they cannot.
- *
- * @param lost a member that never comes back, so that its version does not count
- */
-function awaitLevel(ports: ActivationPorts, lost: NodeId | undefined): MemberProgress {
-  if (ports.groups.isLevelHeld) {
-    const command = lost === undefined ? 'troupe activate' : `troupe activate --without ${lost}`
-    throw new TroupeError('UNSUPPORTED', `the new version is not activated yet: run \`${command}\` first`)
-  }
-  if (ports.groups.raiseLevel(lost)) return { isDone: false, replicas: 0 }
-  throw obstacle(ports, lost, 'NO_QUORUM', () => 'or replace it')
-}
-
-function obstacle(
-  { groups, isAlive }: ActivationPorts,
-  ignored: NodeId | undefined,
-  code: 'CONFLICT' | 'NO_QUORUM',
-  otherwise: (node: NodeId) => string,
-): TroupeError {
-  const away = groups.members.filter((node) => node !== ignored && !isAlive(node))
-  const [first] = away
-  if (first === undefined) return new TroupeError('UNSUPPORTED', 'a node runs an older version: upgrade it first')
-  return new TroupeError(
-    code,
-    `the members have not agreed on their version yet, which needs all of them: start ${away.join(', ')}, ${otherwise(first)}`,
+  if (groups.raiseLevel(without)) return { isDone: false, replicas: 0 }
+  if (!introductions.isMixed) return { isDone: true, replicas: 0 }
+  const away = groups.members.filter((node) => node !== without && !isAlive(node))
+  if (away.length === 0) throw new TroupeError('UNSUPPORTED', 'a node runs an older version: upgrade it first')
+  throw new TroupeError(
+    'CONFLICT',
+    `the members have not agreed on their version yet, which needs all of them: start ${away.join(', ')}, or run \`troupe activate --without ${away[0]}\``,
   )
 }
 

@@ -24,7 +24,7 @@ export interface RoleSettings {
 export interface MemberHealth extends RoleSettings {
   /** Whether a member answers, and has room on its disk. */
   readonly isAble: (node: NodeId) => boolean
-  /** Whether the members beside the voters can be stand-bys, which needs automatic roles and level 6. Default: false. */
+  /** Whether the members beside the voters can be stand-bys, which needs automatic roles. Default: false. */
   readonly hasStandbys?: boolean
   /** Whether a member has loaded a whole copy of the data. Default: none has. */
   readonly hasCopy?: (node: NodeId) => boolean

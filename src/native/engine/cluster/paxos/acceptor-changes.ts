@@ -1,7 +1,6 @@
 /**
  * Keeps the acceptors of the Paxos registers in step with the members of the cluster. Each node reports what it has; the
- * leader of the meta group plans the next acceptors, and the meta group agrees on them. This needs no level: nodes of an
- * earlier version do not report, and so never become acceptors.
+ * leader of the meta group plans the next acceptors, and the meta group agrees on them.
  *
  * There are no acceptors before the first use of a register. So in a cluster without registers, damaged nodes do not wait
  * until others send them some.

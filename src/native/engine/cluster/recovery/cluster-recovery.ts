@@ -9,7 +9,7 @@ import type { Millis, TimePorts } from '../../../../base/time.ts'
 import { pause } from '../../../../call/pause.ts'
 import type { Nodes } from '../../../../contract/contract.ts'
 import type { Ticket } from '../../../format/command/intent.ts'
-import { LEVEL_0_3 } from '../../../format/command/level.ts'
+import { LOWEST_LEVEL } from '../../../format/command/level.ts'
 import { allRanges } from '../../../format/sharding/ranges.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import { LOST_DIRECTORY } from '../../wire/member.ts'
@@ -229,7 +229,7 @@ export class ClusterRecovery {
     const first = await survey('').catch((error: unknown) => {
       throw isTroupeError(error, 'NO_QUORUM') ? noMember(error) : error
     })
-    if (first === undefined) throw tooOld()
+    if (first === undefined || first.level < LOWEST_LEVEL) throw tooOld()
     const others = await Promise.all(first.peers.map(survey))
     // Of equal copies, each operator must choose the same one, or a group would get two leaders.
     const surveys = [first, ...others.filter((other) => other !== undefined)].sort((one, other) =>
@@ -322,8 +322,7 @@ function describeCopying({ newest }: Situation): string {
 }
 
 /** Throws unless the operator has named exactly the members that no node reaches. */
-function checkLoss({ surveys, lost, newest }: Situation, named: readonly string[]): void {
-  if (newest.level < LEVEL_0_3) throw tooOld()
+function checkLoss({ surveys, lost }: Situation, named: readonly string[]): void {
   // The nodes that an interrupted recovery has given up may have left since, and new ones may have their names.
   const without = named.filter((node) => lost.includes(node) || !surveys.some(({ givenUp }) => givenUp.includes(node)))
   const alive = without.find((name) => surveys.some(({ node, peers }) => [node, ...peers].some((one) => one === name)))
@@ -333,14 +332,14 @@ function checkLoss({ surveys, lost, newest }: Situation, named: readonly string[
   if (lost.length === 0) throw new TroupeError('CONFLICT', 'all members answer, so there is nothing to recover')
   throw new TroupeError(
     'CONFLICT',
-    `--without must name exactly the members that do not answer, ${lost.join(',')}, got ${named.join(',')}: first start each node that still has its disk, with version 0.4.0 or later`,
+    `--without must name exactly the members that do not answer, ${lost.join(',')}, got ${named.join(',')}: first start each node that still has its disk`,
   )
 }
 
 function tooOld(): TroupeError {
   return new TroupeError(
     'UNSUPPORTED',
-    'a recovery of running nodes needs version 0.4.0, and a cluster of level 4: upgrade the nodes, or stop them and run `troupe recover DIRECTORY`',
+    `a recovery of running nodes needs a cluster of at least level ${LOWEST_LEVEL}: upgrade the nodes, or stop them and run \`troupe recover DIRECTORY\``,
   )
 }
 

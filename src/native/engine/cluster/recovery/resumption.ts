@@ -3,7 +3,7 @@
 import type { WallMillis } from '../../../../base/time.ts'
 import { BatchWriter, type LeaderMicros, nameShard } from '../../../format/command/batch.ts'
 import { anonymousCommand, COMMAND } from '../../../format/command/command.ts'
-import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
 import type { Missed } from './findings.ts'
 
 /** How much later the new shard map and list of members are than the known ones: the lost nodes may have known later ones. */
@@ -26,7 +26,7 @@ export function resumingEntries(shards: readonly number[], resumption: Resumptio
   const skip = anonymousCommand(COMMAND.skip, (writer) => writer.u53(Math.floor(now * 1000)))
   return shards.flatMap((shard, at) => {
     const carried = missed.filter(({ target }) => target === shard).map(carryCommand)
-    const entries = entriesOf([...(level >= LEVEL_0_4 ? [skip] : []), ...carried, ...commands], level)
+    const entries = entriesOf([skip, ...carried, ...commands], level)
     return at === 0 ? entries : entries.map((entry) => nameShard(entry, shard))
   })
 }

@@ -19,7 +19,8 @@ import {
 import type { LogDevice, Loss } from '../../host/log-device.ts'
 import { type Disk, toPromise } from '../../host/port.ts'
 import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
-import { decodeManifest, encodeManifest, type Manifest } from '../node/join/manifest.ts'
+import { encodeManifest, type Manifest } from '../node/join/manifest.ts'
+import { upgradedManifest } from '../node/join/upgrade-directory.ts'
 import { salvageGroups, snapshotCorrections } from './salvage-directory.ts'
 
 /** A shard that has lost writes. */
@@ -145,7 +146,7 @@ export function readOwner(disk: Disk): {
 } {
   const identity = readIdentity(disk)
   const stored = new ManifestFile(disk).read()
-  if (identity !== undefined && stored !== undefined) return { identity, manifest: decodeManifest(stored) }
+  if (identity !== undefined && stored !== undefined) return { identity, manifest: upgradedManifest(stored) }
   throw new TroupeError('NOT_FOUND', 'the directory has no data of a node. Name the `dataDir` of the stopped node.')
 }
 

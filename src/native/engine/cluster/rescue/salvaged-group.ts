@@ -5,7 +5,7 @@ import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import { BatchWriter, readNamed } from '../../../format/command/batch.ts'
 import { anonymousCommand, COMMAND, encodeDelete } from '../../../format/command/command.ts'
-import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
 import { encodeMessageId, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Place } from '../../host/log/damage.ts'
 import type { LogDevice } from '../../host/log-device.ts'
@@ -81,13 +81,13 @@ export class SalvagedGroup {
 
   /** Writes a snapshot beyond the end of the log, in a new term. So it replaces the log, also that of a learner. */
   async save(): Promise<void> {
-    const { disk, log, id: group, configuration, snapshot, level } = this.#stored
+    const { disk, log, id: group, configuration, snapshot } = this.#stored
     await this.#savePieces()
     const former = snapshot?.header.position ?? ORIGIN
     const position = { index: this.#index + 1, term: Math.max(former.term, log.recovered.get(group)?.term ?? 0) + 1 }
     const name = snapshotName(group, position.index)
     const header = { position, chain: 0, configuration: encodeConfiguration(configuration) }
-    const draft = { group, header, partial: name + PARTIAL, hasParity: level >= LEVEL_0_4 }
+    const draft = { group, header, partial: name + PARTIAL, hasParity: true }
     const file = new FileWriter(disk, draft, () => disk.rename(draft.partial, name))
     const list = new ByteWriter()
     let [at, blockBytes] = [0, 0]

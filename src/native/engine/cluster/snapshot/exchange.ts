@@ -37,7 +37,7 @@ export interface SnapshotExchangePorts {
   sendFrame(to: NodeId, frame: Uint8Array): boolean
   /** Sends a copy of a chunk, as fast as the link allows. */
   sendCopy(to: NodeId, group: GroupId, frame: Uint8Array): boolean
-  /** The chunks that still wait for the link. Undefined for a version before 0.5.0, to which they leave at once. */
+  /** The chunks that still wait for the link. Undefined without a connection. */
   copiesTo(node: NodeId): { holds(group: GroupId): boolean } | undefined
   /** Returns the limit for a snapshot that is part of a move; undefined for one that repairs a voter. */
   paceOf(group: GroupId, to: NodeId): SnapshotPace | undefined
@@ -96,8 +96,6 @@ const CHUNK_BYTES = 256 * 1024
  * Gbit/s with a round trip of 67 ms.
  */
 const WINDOW_BYTES = 8 * 1024 * 1024
-/** The same for a version before 0.5.0, whose other messages wait behind these bytes. */
-const EARLIER_WINDOW_BYTES = 2 * 1024 * 1024
 /** How long a peer may take to confirm the first chunk. It ignores chunks while its replica cannot take them yet. */
 const FIRST_ANSWER_MS: Millis = 2000
 /** How long a peer may take to confirm a later chunk. It syncs the whole snapshot before it confirms the last one. */
@@ -249,8 +247,7 @@ export class SnapshotExchange {
     sending.confirmed = received
     sending.quietSince = undefined
     if (hasBegunAnew || received > sending.sent) sending.sent = received
-    const window = this.#ports.copiesTo(from) === undefined ? EARLIER_WINDOW_BYTES : WINDOW_BYTES
-    this.#fill(sending, hasBegunAnew ? CHUNK_BYTES : Math.max(CHUNK_BYTES, window / this.#countTo(from)))
+    this.#fill(sending, hasBegunAnew ? CHUNK_BYTES : Math.max(CHUNK_BYTES, WINDOW_BYTES / this.#countTo(from)))
   }
 
   #countTo(node: NodeId): number {

@@ -6,7 +6,6 @@
 import type { TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
-import { LEVEL_0_3, type Level } from '../../../format/command/level.ts'
 import { lacksRoom } from '../../host/disk-error.ts'
 import type { Holding, LogDevice, SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
@@ -43,8 +42,6 @@ export interface SnapshotterPorts extends TimePorts {
   readonly isDiskFull?: () => boolean
   /** The peers whose disks are full. The log does not wait for them. Default: none. */
   readonly fullPeers?: () => readonly NodeId[]
-  /** The level that the members have agreed on. Default: one without images. */
-  readonly level?: () => Level
 }
 
 /** On an idle node, the log grows by at most this part of `bytesBetween` in a second: by default, 256 KiB. */
@@ -152,10 +149,9 @@ export class Snapshotter {
     return holding
   }
 
-  /** Whether snapshots may refer to cold blocks. Until the level has risen, a peer or the next start may run 0.2.0. */
+  /** Whether snapshots may refer to cold blocks. */
   get #hasImages(): boolean {
-    const { snapshots, level } = this.#ports
-    return snapshots.blocks !== undefined && level !== undefined && level() >= LEVEL_0_3
+    return this.#ports.snapshots.blocks !== undefined
   }
 
   /** Estimates the size of a group's next snapshot. */

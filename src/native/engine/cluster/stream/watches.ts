@@ -3,7 +3,7 @@
 import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { intervalOf } from '../../../../base/key/key-interval.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { encodeChangeTrace, isMarked, type Selection, withoutMarks } from '../../../format/command/change.ts'
+import { encodeChangeTrace, isMarked, type Selection } from '../../../format/command/change.ts'
 import { GRANT_MAP } from '../../../format/command/lease.ts'
 import { REPLY, type WatchEvent, type WatchRequest, writeWatchEvent } from '../../../format/wire/request.ts'
 import type { TracedKey } from '../../../format/wire/trace.ts'
@@ -15,8 +15,6 @@ import type { Source } from './source.ts'
 interface Watch extends Selection {
   readonly source: Source
   readonly id: number
-  readonly readsTraces: boolean
-  readonly isObserver: boolean
   /** The revision up to which changes were sent, or do not concern this watch. */
   through: number
   /**
@@ -93,8 +91,6 @@ export class Watches {
     const watch: Watch = {
       source,
       id,
-      readsTraces: request.readsTraces === true,
-      isObserver: request.isObserver === true,
       map: request.map,
       from: request.from,
       until: request.until,
@@ -133,11 +129,11 @@ export class Watches {
     }
   }
 
-  /** Whether a client watches this key. Observers of a lock do not count. */
+  /** Whether a client watches this key. */
   has(map: string, key: string): boolean {
     let isFound = false
-    this.#byMap.get(map)?.at(key, ({ isObserver }) => {
-      isFound ||= !isObserver
+    this.#byMap.get(map)?.at(key, () => {
+      isFound = true
     })
     return isFound
   }
@@ -200,7 +196,7 @@ export class Watches {
       watch.through = revision - 1
       return
     }
-    const traced = watch.readsTraces ? this.#traces.get(revision) : undefined
+    const traced = this.#traces.get(revision)
     if (traced?.key === key && !isMarked(encoded)) append(watch, encodeChangeTrace(traced.headers))
     append(watch, encoded)
     watch.through = revision
@@ -284,10 +280,7 @@ export class Watches {
   #send(watch: Watch, type: WatchEvent['type']): void {
     const { source, id, pending } = watch
     if (!watch.isBehind && pending.length === 0) watch.through = Math.max(watch.through, this.#through)
-    const marked = pending.length > 1 ? joined(pending) : (pending[0] ?? NO_BYTES)
-    const changes = watch.readsTraces ? marked : withoutMarks(marked)
-    // The client gives credit back only for the bytes that it gets.
-    watch.creditBytes += marked.length - changes.length
+    const changes = pending.length > 1 ? joined(pending) : (pending[0] ?? NO_BYTES)
     const event = eventOf({ type, through: watch.through, changes })
     watch.pending.length = 0
     watch.pendingBytes = 0

@@ -41,8 +41,6 @@ import {
 import { Pins } from './pins.ts'
 import { type PreloadPorts, Preloads } from './preloads.ts'
 
-/** The files in which version 0.2.0 kept copies of what its snapshots have. */
-const OLD_NAME = /^(cold-\d+$|image-\d+-\d+)/
 /** How many bytes of blocks are moved in one turn of the event loop. */
 const TURN_BYTES = 1024 * 1024
 /** A part is more than half as long as it may be, unless it is the last of its block. */
@@ -76,7 +74,7 @@ export class ColdFiles implements ColdStore, BlockRoom {
   #isClosed = false
 
   /**
-   * An empty store. Deletes the cold files and images of version 0.2.0, whose room the start may need.
+   * An empty store.
    *
    * @param cacheScale the part of their usual sizes that the cache and the spare slabs get
    */
@@ -86,7 +84,6 @@ export class ColdFiles implements ColdStore, BlockRoom {
     this.#disk = disk
     this.#preloads = new Preloads(time)
     this.#scheduler = time.scheduler
-    for (const name of disk.list()) if (OLD_NAME.test(name)) disk.remove(name)
   }
 
   /** Returns an empty set of pins, for one snapshot. */

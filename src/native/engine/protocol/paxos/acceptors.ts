@@ -21,7 +21,7 @@ export interface Acceptors {
   readonly epoch: number
   readonly present: readonly Acceptor[]
   readonly next: readonly Acceptor[]
-  /** Whether `next` has all registers too, so that either list can go on alone. This needs level 6. Default: false. */
+  /** Whether `next` has all registers too, so that either list can go on alone. Default: false. */
   readonly isCopied?: boolean
   /**
    * Further acceptors, which count in no quorum. They get each change, so they can join a list without a copy. This needs

@@ -49,8 +49,8 @@ test('if a schedule is set in its new shard but could not be removed from the ol
   await expect(set('a', { concurrency: 1 })).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'unknown' })
 })
 
-test.each([2, 3])('if a flow is sent twice with the same name, it exists once (command level %i)', async (level) => {
-  const world = new World({ level })
+test('if a flow is sent twice with the same name, it exists once', async () => {
+  const world = new World()
   const { flows } = world.driver()
   const message = { key: '', headers: {}, payload: text('1'), delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }
   const part = { queue: { ...queueOf({}), name: 'part' }, message: { ...message, deduplication: undefined } }

@@ -79,12 +79,3 @@ test('messages that wait for room in their key keep their order', async () => {
   await time.until(Promise.all(sent))
   expect(received).toEqual([0, 1, 2, 3, 4])
 })
-
-test('a cluster with a node of 0.4.0 takes messages without the limit of their key, and refuses a purge by key', async () => {
-  const world = new World({ level: 5 })
-  const { time } = world
-  const queue = openWith(world.driver()).queue(defineQueue('q', { perKey: { limit: 1 } }))
-  for (const key of ['a', 'a', 'b']) await time.until(queue.send(1, { key }))
-  await expect(time.until(queue.purge('all', { key: 'a' }))).rejects.toThrow('all nodes run version 0.5.0')
-  expect(await time.until(all(queue.peek({ key: 'a' })))).toHaveLength(2)
-})

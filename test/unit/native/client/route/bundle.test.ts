@@ -10,13 +10,13 @@ import { OPERATION, type Request } from '../../../../../src/native/format/wire/r
 import { allocateMeters, readMeters } from '../../../../../src/telemetry/metric/memory.ts'
 import { Meters } from '../../../../../src/telemetry/metric/meters.ts'
 import { openWith } from '../../../api/message/open-with.ts'
-import { type Conduct, World, type WorldOptions } from '../world.ts'
+import { type Conduct, World } from '../world.ts'
 
 const { send, sendAll } = QUEUE_COMMAND
 
 /** Opens an empty queue in one shard. `kinds` lists the commands that the engine gets from then on. */
-async function prepare(options: QueueOptions = {}, { level }: WorldOptions = {}) {
-  const world = new World({ shards: 1, ...(level === undefined ? {} : { level }) })
+async function prepare(options: QueueOptions = {}) {
+  const world = new World({ shards: 1 })
   const memory = allocateMeters()
   const driver = world.driver(undefined, new Meters(memory))
   const troupe = openWith(driver)
@@ -86,11 +86,10 @@ test('a queue with room for a part of a bundle takes exactly that part, and the 
   ])
 })
 
-test('a driver sends no bundles to a queue with a low limit, or to a cluster with nodes of version 0.1.0', async () => {
-  for (const { queue, kinds, ended } of [await prepare({ limit: 100 }), await prepare({}, { level: 2 })]) {
-    expect(await ended([queue.send(0), queue.send(1)])).toEqual([undefined, undefined])
-    expect(kinds).toEqual([send, send])
-  }
+test('a driver sends no bundles to a queue with a low limit', async () => {
+  const { queue, kinds, ended } = await prepare({ limit: 100 })
+  expect(await ended([queue.send(0), queue.send(1)])).toEqual([undefined, undefined])
+  expect(kinds).toEqual([send, send])
 })
 
 test('a bundle that is sent again after a lost connection takes effect once', async () => {
@@ -128,12 +127,12 @@ test.each([
   {
     first: 'not-leader',
     after: [send, send],
-    what: 'sends the calls of a bundle one by one if the leader does not know bundles',
+    what: 'sends the calls of a bundle one by one if the shard refuses the bundle',
   },
 ] as const)('a driver $what', async ({ first, after }) => {
   const { queue, kinds, engine, values, ended } = await prepare()
   engine.conduct = ({ bytes }) => {
-    // A leader that does not know the cluster's level yet treats the command as unknown.
+    // The shard refuses the whole bundle.
     if (kinds.length === 2) bytes[0] = sendAll + 2
     return kinds.length === 1 ? first : 'answer'
   }

@@ -15,8 +15,8 @@ function treat(world: World, ...conducts: Conduct[]): Uint8Array[] {
   return commands
 }
 
-async function connected(level?: number) {
-  const world = new World({ shards: 1, direct: true, ...(level !== undefined && { level }) })
+async function connected() {
+  const world = new World({ shards: 1, direct: true })
   const driver = world.driver()
   await world.time.until(driver.maps.set('m', 'a', text('0'), {}))
   const read = async (key = 'a') => (await world.time.until(driver.maps.get('m', key, {}))).value
@@ -130,22 +130,15 @@ test('writes go on behind one that a node has refused for good', async () => {
   expect(await read()).toEqual(text('3'))
 })
 
-test.each([
-  { level: 5, count: 1 },
-  { level: 5, count: 3 },
-  { level: 4, count: 1 },
-])(
-  'a late copy of $count writes with an unknown outcome undoes no later write, at level $level',
-  async ({ level, count }) => {
-    const { world, maps, read } = await connected(level)
-    const commands = treat(world, 'ignore')
-    const lost = Array.from({ length: count }, () => maps.set('m', 'a', text('lost'), { timeout: 100 }))
-    await expect(world.time.until(Promise.all(lost))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
-    await world.time.until(maps.set('m', 'a', text('later'), {}))
-    world.execute(0, required(commands[0], 'the lost command'))
-    expect(await read()).toEqual(text('later'))
-  },
-)
+test.each([1, 3])('a late copy of %i writes with an unknown outcome undoes no later write', async (count) => {
+  const { world, maps, read } = await connected()
+  const commands = treat(world, 'ignore')
+  const lost = Array.from({ length: count }, () => maps.set('m', 'a', text('lost'), { timeout: 100 }))
+  await expect(world.time.until(Promise.all(lost))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  await world.time.until(maps.set('m', 'a', text('later'), {}))
+  world.execute(0, required(commands[0], 'the lost command'))
+  expect(await read()).toEqual(text('later'))
+})
 
 test('the cancellation of a write does not let its successor overtake an earlier write', async () => {
   const { world, maps, read } = await connected()
@@ -238,8 +231,8 @@ test('a transaction does not overtake a write that was called before the driver 
   expect((await world.time.until(maps.get('m', 'a', {}))).value).toEqual(text('3'))
 })
 
-test.each([5, 4])('a late copy of the `clear` of a range map deletes no later write, at level %d', async (level) => {
-  const world = new World({ shards: 2, direct: true, level })
+test('a late copy of the `clear` of a range map deletes no later write', async () => {
+  const world = new World({ shards: 2, direct: true })
   const topology = world.topology.bind(world)
   // The second shard becomes the only range shard.
   world.topology = (self) => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { TroupeError } from '../../../../../src/base/error.ts'
-import { LEVEL_0_2 } from '../../../../../src/native/format/command/level.ts'
+import { LOWEST_LEVEL } from '../../../../../src/native/format/command/level.ts'
 import { text, World } from '../world.ts'
 
 test('when another Raft group takes over a shard, clients follow its leader, even if the term of this group is lower', async () => {
@@ -60,13 +60,18 @@ test('a caller can ask for the outcome of a write that timed out while its key m
   expect(await world.time.until(driver.outcome(String(operationId), {}))).toBe('not-committed')
 })
 
-test('a client still gets the `ttl` of a key after a node has reported an outdated level', async () => {
-  const world = new World({ nodes: 2, shards: 1, direct: true })
-  const { maps } = world.driver()
-  await world.time.until(maps.set('m', 'a', text('1'), { ttl: 60_000 }))
+test('calls wait while the cluster is below the lowest level, and then fail with the remedy or go on', async () => {
+  const world = new World({ shards: 1 })
   const current = world.topology.bind(world)
-  world.topology = (self) => ({ ...current(self), level: LEVEL_0_2 })
-  for (const engine of world.engines) engine.publish()
+  world.topology = (self) => ({ ...current(self), level: LOWEST_LEVEL - 1 })
+  const { maps } = world.driver()
+  await expect(world.time.until(maps.set('m', 'a', text('1'), { timeout: 500 }))).rejects.toMatchObject({
+    code: 'VERSION_SKEW',
+    message: expect.stringMatching(/has level 5.* run `troupe activate`.* stop them all/),
+  })
+  const waiting = maps.get('m', 'a', {})
   await world.time.settle()
-  expect(await world.time.until(maps.get('m', 'a', {}))).toMatchObject({ ttl: expect.any(Number) })
+  world.topology = current
+  for (const engine of world.engines) engine.publish()
+  expect((await world.time.until(waiting)).value).toBeUndefined()
 })

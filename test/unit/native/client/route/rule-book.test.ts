@@ -136,16 +136,6 @@ test('a process that changes the options of a topic gets a warning', async () =>
   expect(said[0]).toMatch(/^two definitions of topic 't' differ.* its rules are now keepCount 5\./)
 })
 
-test('no process is warned about different options of a queue while a member of the cluster runs a version that does not compare them', async () => {
-  const world = new World({ level: 1 })
-  const said: string[] = []
-  for (const count of [100, 5]) {
-    const { topics } = world.driver((warning) => said.push(warning))
-    await world.time.until(topics.publish(topicOf(count), record, {}))
-  }
-  expect(said).toEqual([])
-})
-
 test('if another process has deleted a queue, the next message creates it again with its options', async () => {
   const world = new World()
   const { queues } = world.driver()

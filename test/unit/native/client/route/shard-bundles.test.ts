@@ -11,7 +11,7 @@ import { Meters } from '../../../../../src/telemetry/metric/meters.ts'
 import { openWith } from '../../../api/message/open-with.ts'
 import { type Conduct, World, type WorldOptions } from '../world.ts'
 
-const { bundle, set } = COMMAND
+const { bundle } = COMMAND
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 
 /** Opens an empty map and an empty queue. `kinds` lists the commands that the engine gets from then on. */
@@ -89,12 +89,6 @@ test('a queue with room for a part of a bundle takes the first messages, and the
   expect(await values()).toEqual([0, 1, 2])
   const sends = [...readMeters(memory)].filter(({ labels }) => labels.includes('send'))
   expect(sends.map(({ value, buckets = [value] }) => buckets.reduce((a, b) => a + b))).toEqual([6, 2])
-})
-
-test('a driver sends no such bundles to a cluster with nodes of version 0.2.0', async () => {
-  const { map, kinds, ended } = await prepare({}, { level: 3 })
-  expect(await ended([map.set('a', 0), map.set('a', 1)])).toEqual([undefined, undefined])
-  expect(kinds).toEqual([set, set])
 })
 
 test('a map that a conversion fills keeps the order of its sets, and other maps go on with bundles', async () => {

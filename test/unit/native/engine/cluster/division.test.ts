@@ -28,7 +28,6 @@ test('a move stops repeating its commands once it has seen how slowly the target
     },
     isActive: () => true,
     term: () => 1,
-    level: () => 5,
     touch: () => undefined,
     propose: () => undefined,
   })

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest'
-import { LEVEL_0_2 } from '../../../../../src/native/format/command/level.ts'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Transport } from '../../../../../src/native/engine/cluster/node/contact/transport.ts'
 import { TestCluster } from './cluster.ts'
 
 test('two nodes that join a single one are members within half a second', async () => {
@@ -11,15 +11,24 @@ test('two nodes that join a single one are members within half a second', async 
   expect(members).toEqual([1, 2, 3].map(() => ['n1', 'n2', 'n3']))
 })
 
-test('a new node waits, and is not refused, while the members run an older version', { tags: 'long' }, async () => {
-  const settings = { level: LEVEL_0_2 - 1 }
-  const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { settings })
+test('a new node refuses a cluster before 0.5.0 with the remedy, founds none beside it, and names no level that stops it', async () => {
+  const introduce = Reflect.get(Transport.prototype, 'introduce')
+  const told = new Set<number>()
+  const spy = vi.spyOn(Transport.prototype, 'introduce').mockImplementation(function (this: Transport, to, own) {
+    if (own.self.node === 'n2') told.add(own.levels.agreed)
+    introduce.call(this, to, own.self.node === 'n1' ? { ...own, levels: { own: 5, agreed: 5 } } : own)
+  })
+  onTestFinished(() => spy.mockRestore())
+  const cluster = new TestCluster(['n1'], 1)
+  await cluster.run(1000)
+  const joined = cluster.join('n2', 'n1', undefined, 1)
   await cluster.run(5000)
-  settings.level = LEVEL_0_2
-  const joined = cluster.join('n4', 'n1')
-  await cluster.run(60_000)
-  expect(joined.isFounded).toBe(false)
-  expect(cluster.events.filter(({ type }) => type === 'stranger')).toEqual([])
+  expect([joined.isFounded, told]).toEqual([false, new Set([0])])
+  expect(cluster.events).toContainEqual({
+    type: 'stranger',
+    node: 'n1',
+    reason: expect.stringContaining('stop all nodes'),
+  })
 })
 
 test('nodes that ask to join while the cluster is being founded are not refused, and become members', async () => {

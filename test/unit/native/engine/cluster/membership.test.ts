@@ -4,7 +4,6 @@ import type { MemberRequest } from '../../../../../src/native/engine/cluster/mem
 import { encodeManifest, NO_MANIFEST } from '../../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { listOf } from '../../../../../src/native/engine/wire/member.ts'
-import { LEVEL_0_2 } from '../../../../../src/native/format/command/level.ts'
 import { createShardMap } from '../../../../../src/native/format/sharding/shard-map.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -244,7 +243,6 @@ describe('members', () => {
     const groups = first.groups.map(({ group }) => ({ group, replicas: ['n2' as NodeId], leader: 'n2' as NodeId }))
     const manifest = encodeManifest({
       ...NO_MANIFEST,
-      level: LEVEL_0_2,
       membership: { founders, founded: true },
       members: { ...listOf(successor ? [...founders, successor] : []), version: 1 },
       shardMap: { ...first, epoch: 2, groups },
@@ -264,7 +262,6 @@ describe('members', () => {
     const founders = founder ? [founder] : []
     const manifest = encodeManifest({
       ...NO_MANIFEST,
-      level: LEVEL_0_2,
       membership: { founders, founded: true },
       members: { ...listOf(self ? [...founders, self] : []), version: 1 },
       shardMap: { ...createShardMap({ shards: 4 }, ['n1' as NodeId]), epoch: 2 },

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { GroupId } from '../../../../../src/base/identity.ts'
-import { NO_PAST, readIntroduction, writeIntroduction } from '../../../../../src/native/engine/wire/introduction.ts'
+import { readIntroduction, writeIntroduction } from '../../../../../src/native/engine/wire/introduction.ts'
 import { listOf } from '../../../../../src/native/engine/wire/member.ts'
 
 const member = (node: string) => ({ node, directory: `directory of ${node}`, address: `${node}:7400` })
@@ -14,8 +14,6 @@ const introduction = {
   levels: { own: 3, agreed: 2 },
   past: { generation: 7, starts: [5, 6], isOutdated: true, isReceiverOutdated: false },
 }
-/** Flags, generation, number of starts, and two starts. */
-const PAST_BYTES = 1 + 8 + 4 + 2 * 8
 
 function written(): Uint8Array {
   const writer = new ByteWriter()
@@ -32,12 +30,4 @@ test('a node that introduces itself to another can name the Raft groups whose en
   writeIntroduction(writer, { ...introduction, damaged: [3 as GroupId, 4 as GroupId] })
   const read = readIntroduction(new ByteReader(writer.copy()))
   expect([read.damaged, read.members]).toEqual([[3, 4], listOf(introduction.founders)])
-})
-
-test('a node whose introduction names no level supports commands of level 1', () => {
-  expect(readIntroduction(new ByteReader(written().slice(0, -2 - PAST_BYTES)))).toEqual({
-    ...introduction,
-    levels: { own: 1, agreed: 1 },
-    past: NO_PAST,
-  })
 })

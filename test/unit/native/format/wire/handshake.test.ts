@@ -235,3 +235,14 @@ describe('a handshake with malformed or forged frames', () => {
     expect(dialer.type === 'refused' && dialer.error.message.includes('\u001b')).toBe(false)
   })
 })
+
+test('the hello of version 0.1.0, which does not tell its start, is refused with the remedy', () => {
+  const crypto = { nonce: () => new Uint8Array(32), hmac: () => new Uint8Array(32) }
+  const party = { role: 'peer', cluster: 'c', node: 'n1', generation: 1, address: 'n1:7400' } as const
+  const hello = new Handshake('dialer', party, crypto).start()?.slice(0, -8) ?? new Uint8Array()
+  expect(new Handshake('listener', party, crypto).receive(hello)).toMatchObject({
+    type: 'refused',
+    send: expect.any(Uint8Array),
+    error: { code: 'VERSION_SKEW', message: expect.stringContaining('stop all nodes') },
+  })
+})

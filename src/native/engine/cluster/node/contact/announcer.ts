@@ -53,8 +53,7 @@ export class Announcer implements NodePart {
     if (this.#parts.leaders.announced(from, readAnnouncement(frame))) this.#context.changeTopology()
   }
 
-  trusted(node: NodeId, isCurrent: boolean): void {
-    if (!isCurrent) return
+  trusted(node: NodeId): void {
     this.#metAt = this.#context.ports.clock.now()
     this.#send(this.#led(), [node])
   }

@@ -1,7 +1,7 @@
 /** Knows which other nodes have the data of a group. */
 
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
-import { LEVEL_0_5, LEVEL_0_6 } from '../../../../format/command/level.ts'
+import { LEVEL_0_6 } from '../../../../format/command/level.ts'
 import { isKeeper } from '../../../wire/member-state.ts'
 import type { Groups } from '../../group/groups.ts'
 import { inLine, isFit } from '../../member/roles.ts'
@@ -14,9 +14,9 @@ interface Parts {
   readonly readiness: Readiness
 }
 
-/** While the nodes change from manual roles or from 0.4.0, they cannot count on stand-bys. */
-export function hasStandbys({ settings, groups, readiness }: Parts): boolean {
-  return settings.choosesRoles === true && groups.level >= LEVEL_0_5 && !readiness.meetsManualRoles
+/** While the nodes change from manual roles, they cannot count on stand-bys. */
+export function hasStandbys({ settings, readiness }: Parts): boolean {
+  return settings.choosesRoles === true && !readiness.meetsManualRoles
 }
 
 /** Lists the members that are ready to take over with their copies, the newest first. Undefined without stand-bys. */

@@ -7,7 +7,6 @@
 import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { LEVEL_0_4 } from '../../../../format/command/level.ts'
 import type { Placed } from '../../../../format/sharding/placement.ts'
 import { homesOf } from '../../../../format/sharding/ranges.ts'
 import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
@@ -158,13 +157,13 @@ export class LeaderPlacement implements NodePart {
 
   /** Measures the load, and chooses the hub. Returns whether each group of this node may need another leader. */
   choose(): boolean {
-    const { shardMap, meta, level, electorate } = this.#groups
+    const { shardMap, meta, electorate } = this.#groups
     const { self, clock, workedMs } = this.#context.ports
     if (shardMap !== this.#layout.shardMap) this.#layout = layoutOf(shardMap)
     const { leaders } = this.#layout
     this.#hasShardsForAll = (shardMap?.groups.length ?? 0) >= this.#groups.voters.length
     const isEverywhere = (shardMap?.groups[0]?.replicas.length ?? 0) >= electorate.length
-    const mayGather = workedMs !== undefined && level >= LEVEL_0_4 && isEverywhere && leaders.length > 1
+    const mayGather = workedMs !== undefined && isEverywhere && leaders.length > 1
     if (mayGather) this.#measure(workedMs())
     this.#isInDoubt = mayGather && meta?.isLeader !== true && clock.now() - this.#heardAt > DECISION_MS
     this.#decider = meta?.leader ?? this.#decider

@@ -2,7 +2,6 @@
 
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { LEVEL_0_2 } from '../../../../format/command/level.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
 import type { LogIndex, Term } from '../../../protocol/core.ts'
 import type { PeerProgress } from '../../../protocol/raft/raft.ts'
@@ -120,11 +119,11 @@ export class Leaders {
 
   /**
    * Chooses the node that gets this node's request for the meta group: the leader, or else each member in turn, which
-   * relays it. During an upgrade only the leader gets it, because an earlier version cannot relay it.
+   * relays it.
    */
   towardsMeta(): NodeId | undefined {
     const leader = this.relayFor(META_GROUP)
-    if (this.#groups.level < LEVEL_0_2 || (leader !== undefined && this.#readiness.leadsMeta(leader))) return leader
+    if (leader !== undefined && this.#readiness.leadsMeta(leader)) return leader
     const others = this.#groups.members.filter((node) => node !== this.#self && this.#liveness.isInContact(node))
     return others[this.#metaCursor++ % others.length]
   }

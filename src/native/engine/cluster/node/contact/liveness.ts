@@ -42,7 +42,7 @@ interface Peer {
   lastHeard: Millis
   readonly delay: Delay
   readonly transmission: Transmission
-  /** Undefined until the peer has told it. Versions before 0.5.0 never do. */
+  /** Undefined until the peer has told it. */
   score: ToldScore | undefined
   /** Since when the frames of the peer come late, and since when that counts as a jam. Otherwise Infinity. */
   lateSince: Millis

@@ -8,7 +8,6 @@ import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import { randomId } from '../../../../../base/random.ts'
 import type { Millis, Timer } from '../../../../../base/time.ts'
-import { LEVEL_0_4 } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import type { LogIndex, Term } from '../../../protocol/core.ts'
 import type { Configuration } from '../../../protocol/raft/message.ts'
@@ -129,7 +128,7 @@ export class ReadRounds implements NodePart {
     const id = group.takeReads(this.#momentOfTurn)
     const { readIndex: index, term, configuration } = group.core
     const missing = majorityOf(configuration.incoming.length) - 1
-    if (index === undefined || (missing > 0 && this.#groups.level < LEVEL_0_4)) group.submit({ type: 'read', id })
+    if (index === undefined) group.submit({ type: 'read', id })
     else if (missing === 0) group.readable(id, index)
     else {
       const ticket = { group, id, index, term, configuration, at, missing, isPassed: false }

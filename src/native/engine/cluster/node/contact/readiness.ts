@@ -5,7 +5,7 @@
  * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
  * directory is complete. It also says whether the node must stay a member for its eventually consistent maps,
  * whether it leads the meta group, whether its shard map has range shards, whether its disk or memory is full, whether it has
- * a whole copy of the data, and how far its stop has come. Earlier versions send and read only the first byte.
+ * a whole copy of the data, and how far its stop has come.
  */
 
 import type { NodeId } from '../../../../../base/identity.ts'
@@ -58,9 +58,8 @@ export class Readiness implements NodePart {
     this.#transport = transport
   }
 
-  /** An earlier version does not report its readiness, and counts as ready. */
-  trusted(peer: NodeId, isCurrent: boolean): void {
-    this.#peers.set(peer, isCurrent ? 0 : READY | CAUGHT_UP)
+  trusted(peer: NodeId): void {
+    this.#peers.set(peer, 0)
     this.#tell(peer)
   }
 

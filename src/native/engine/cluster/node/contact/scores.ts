@@ -6,7 +6,6 @@
 import { type Transitions, transition } from '../../../../../base/assert.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { LEVEL_0_5 } from '../../../../format/command/level.ts'
 import { isSlowItself, NO_SCORE, type Score, STANDING, type ToldScore } from '../../../wire/score.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
@@ -65,9 +64,9 @@ export class Scores implements NodePart {
     return node === this.#context.ports.self ? liveness.score : (liveness.scoreOf(node) ?? NO_SCORE)
   }
 
-  /** Returns how well a node suits as a leader. All suit equally while a member has an earlier version, which would disagree. */
+  /** Returns how well a node suits as a leader. */
   standingOf(node: NodeId): number {
-    return this.#parts.groups.level < LEVEL_0_5 ? STANDING.good : this.of(node).standing
+    return this.of(node).standing
   }
 
   /** Whether this node is slow again soon after it was slow before. Then its own leadership may be the cause. */

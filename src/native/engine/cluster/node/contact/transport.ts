@@ -7,7 +7,6 @@ import { ByteReader, ByteWriter, malformed } from '../../../../../base/binary/by
 import { isTroupeError } from '../../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { LEVEL, LEVEL_0_2, LEVEL_0_5, type Level } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import type { Network } from '../../../host/port.ts'
 import { isNews } from '../../../protocol/eventual/message.ts'
@@ -38,9 +37,9 @@ interface Peer {
   isTrusted: boolean
   /** See `isTrustedBy`. */
   hasTrusted: boolean
-  /** Flow control of requests and replies; undefined for an earlier version, which confirms none. */
+  /** Flow control of requests and replies; undefined until the peer is trusted. */
   window: SendWindow | undefined
-  /** Undefined for a version before 0.5.0, which gets copies like all other frames. */
+  /** Undefined until the peer is trusted. */
   copies: CopySender | undefined
   readonly parts: CopyReceiver
   /** Bytes of requests and replies that were handled since the last confirmation. */
@@ -145,23 +144,16 @@ export class Transport implements NodePart {
     return this.#peers.keys()
   }
 
-  /**
-   * Begins to exchange messages with a peer, and handles the frames that it has sent before.
-   *
-   * @param level that of the peer's version. 0.1.0 does not confirm the requests and replies that it has handled.
-   */
-  trust(node: NodeId, level: Level): void {
+  /** Begins to exchange messages with a peer, and handles the frames that it has sent before. */
+  trust(node: NodeId): void {
     const peer = this.#peers.get(node)
     if (peer === undefined) return
     peer.isTrusted = true
-    const { ports, settings } = this.#context
-    const isCurrent = level >= LEVEL_0_2
-    if (isCurrent) peer.window = new SendWindow((frame) => this.#sendAdmitted(peer, frame), this.#windowBytes)
-    if (Math.min(level, settings.level ?? LEVEL) >= LEVEL_0_5) {
-      const leastBytes = Math.min(LEAST_BYTES, this.#windowBytes)
-      peer.copies = new CopySender((frame) => this.sendFrame(node, frame), ports.clock, leastBytes)
-    }
-    for (const part of this.#context.parts) part.trusted?.(node, isCurrent)
+    const { ports, parts } = this.#context
+    const leastBytes = Math.min(LEAST_BYTES, this.#windowBytes)
+    peer.window = new SendWindow((frame) => this.#sendAdmitted(peer, frame), this.#windowBytes)
+    peer.copies = new CopySender((frame) => this.sendFrame(node, frame), ports.clock, leastBytes)
+    for (const part of parts) part.trusted?.(node)
     for (const frame of peer.early.splice(0)) this.received(node, frame)
   }
 
@@ -205,7 +197,7 @@ export class Transport implements NodePart {
 
   /** Sends a chunk of a snapshot. Returns false if too much waits. */
   sendCopy(to: NodeId, group: GroupId, frame: Uint8Array): boolean {
-    return this.#peers.get(to)?.copies?.send(group, frame) ?? this.sendFrame(to, frame)
+    return this.#peers.get(to)?.copies?.send(group, frame) ?? false
   }
 
   /** The copies that wait for the link to a peer. */
@@ -239,9 +231,9 @@ export class Transport implements NodePart {
     this.#network.send(to, Uint8Array.of(FRAME.unheard))
   }
 
-  /** Asks a peer for its time. Returns false if the connection has no room, or the peer runs an earlier version. */
+  /** Asks a peer for its time. Returns false if the connection has no room, or the peer is not trusted. */
   askTime(to: NodeId, now: Millis, paddingBytes = 0): boolean {
-    if (this.#peers.get(to)?.window === undefined) return false
+    if (!this.isTrusted(to)) return false
     const writer = timeFrame(FRAME.clock, [now])
     writer.raw(new Uint8Array(paddingBytes))
     return this.#network.send(to, writer.take())
@@ -269,8 +261,7 @@ export class Transport implements NodePart {
    * are not delayed. Returns false if too much waits.
    */
   sendForApplications(to: NodeId, frame: Uint8Array): boolean {
-    const window = this.#peers.get(to)?.window
-    return window === undefined ? this.sendFrame(to, frame) : window.send(frame)
+    return this.#peers.get(to)?.window?.send(frame) ?? false
   }
 
   /** Sends messages about Paxos registers. Only long frames wait while much is unconfirmed. */
@@ -345,13 +336,12 @@ export class Transport implements NodePart {
   #toldTime(node: NodeId, reader: ByteReader): void {
     const asked = reader.f64()
     this.liveness.toldTime(node, asked, reader.f64())
-    // Versions before 0.4.0 do not tell their wall clock.
-    const wallTime = reader.remaining === 0 ? Number.NaN : reader.f64()
+    const wallTime = reader.f64()
     if (Number.isFinite(wallTime)) for (const part of this.#context.parts) part.toldTime?.(node, asked, wallTime)
     if (reader.remaining > 0) this.liveness.toldScore(node, readScore(reader))
   }
 
-  /** Keeps a frame until this node trusts its sender. Disconnects a peer that exceeds the window, as earlier versions may. */
+  /** Keeps a frame until this node trusts its sender. Disconnects a peer that exceeds the window. */
   #keepEarly(peer: Peer, frame: Uint8Array): void {
     if (peer.earlyBytes >= WINDOW_BYTES) this.#network.disconnect(peer.node)
     else peer.early.push(new Uint8Array(frame))

@@ -24,7 +24,6 @@ export function meetIncarnation(
   past: Past,
 ): readonly Incarnation[] | undefined {
   const start = past.starts.at(-1)
-  // A node of version 0.1.0 does not list its starts.
   if (start === undefined) return remembered
   const last = remembered.find((known) => known.node === node)
   if (last !== undefined && !past.isOutdated && !knows(past, last)) return

@@ -8,7 +8,7 @@ import { hashText } from '../../../../../base/binary/hash.ts'
 import { TroupeError } from '../../../../../base/error.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../../base/time.ts'
-import { expectLevel, LEVEL, LEVEL_0_2, type Level } from '../../../../format/command/level.ts'
+import { expectLevel, LEVEL, type Level, LOWEST_LEVEL } from '../../../../format/command/level.ts'
 import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
 import type { Zones } from '../../../../format/sharding/zones.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
@@ -37,6 +37,8 @@ const EXCLUSION_MS: Millis = 2500
 const EXPLAIN_AFTER_MS: Millis = 15_000
 /** How often a node that may found a cluster checks whether an address is still unanswered. */
 const REVIEW_MS: Millis = 100
+const TOO_OLD =
+  'it runs a version before 0.5.0, from which a cluster cannot roll on: stop all nodes, and start them with this version'
 
 export class Introductions implements NodePart {
   readonly frames: readonly number[] = [FRAME.introduction]
@@ -58,6 +60,8 @@ export class Introductions implements NodePart {
   #isFounded = false
   /** The connected peers whose introduction has not arrived yet. */
   readonly #mute = new Set<NodeId>()
+  /** The peers that were refused for their version. They may have a cluster, so this node founds none. */
+  readonly #tooOld = new Set<NodeId>()
   #review: Timer | undefined
   /** Since when the peers have excluded this node; undefined if the latest introduction did not exclude it. */
   #excludedSince: Millis | undefined
@@ -130,7 +134,7 @@ export class Introductions implements NodePart {
   }
 
   #unanswered(): readonly string[] {
-    return [...(this.#ports.unanswered?.() ?? []), ...this.#mute]
+    return [...(this.#ports.unanswered?.() ?? []), ...this.#mute, ...this.#tooOld]
   }
 
   /** Whether this node was a member of the cluster, and cannot become one again. */
@@ -182,6 +186,12 @@ export class Introductions implements NodePart {
         "a peer claims that this node's data directory is outdated, but accepted it earlier on this connection",
       )
     if (introduction.self.node !== from) return
+    if (introduction.levels.own < LOWEST_LEVEL) {
+      this.#tooOld.add(from)
+      this.#reject(from, TOO_OLD)
+      return
+    }
+    this.#tooOld.delete(from)
     this.#mute.delete(from)
     const verdict = this.#founding.meet(introduction)
     const { hasMetCluster, membership, members } = this.#founding
@@ -387,18 +397,9 @@ export class Introductions implements NodePart {
     }
   }
 
-  /**
-   * Connects to all members of a cluster, because one of them leads the meta group, which takes this node in. If the
-   * members run an older version, this node asks again with each new connection.
-   */
+  /** Connects to all members of a cluster, because one of them leads the meta group, which takes this node in. */
   #join({ founders, members, self, levels }: Introduction): void {
     const node = self.node as NodeId
-    // The peer's own version counts: if it has just joined, it does not know yet which level the cluster has agreed on.
-    if (levels.own < LEVEL_0_2) {
-      this.#ports.observe({ type: 'waiting', node })
-      this.#ports.network.disconnect(node)
-      return
-    }
     this.#ports.sawLevel?.(levels.agreed)
     this.#ports.observe({ type: 'joining', node })
     // The peer may have got the first introduction before its cluster was founded.
@@ -441,7 +442,7 @@ export class Introductions implements NodePart {
     const introduction = this.#received.get(node)
     if (!this.#isFounded || this.#transport.isTrusted(node) || introduction === undefined) return
     if (introduction.founders.length === 0) return
-    this.#transport.trust(node, introduction.levels.own)
+    this.#transport.trust(node)
   }
 
   #continueFounding(): void {
@@ -478,7 +479,9 @@ export class Introductions implements NodePart {
   #ownNow(): Introduction {
     const { generation, starts = [] } = this.#settings
     const past = { generation, starts, isOutdated: this.#manifest.facts.isOutdated, isReceiverOutdated: false }
-    const levels = { own: this.#level, agreed: this.#manifest.facts.level }
+    const { level } = this.#manifest.facts
+    // A node stops if it hears of a level above its own. So the lowest is not told, and an old cluster keeps serving.
+    const levels = { own: this.#level, agreed: level > LOWEST_LEVEL ? level : 0 }
     return {
       ...this.#founding.introduction,
       levels,

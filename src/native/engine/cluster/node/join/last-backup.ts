@@ -5,7 +5,6 @@
 
 import { type Transitions, transition } from '../../../../../base/assert.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
-import { LEVEL_0_5 } from '../../../../format/command/level.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
@@ -117,7 +116,6 @@ export class LastBackup {
     const { self } = this.#context.ports
     const isOpen = (node: NodeId): boolean => node !== self && transport.isUp(node) && !readiness.has('holds', node)
     if (readiness.peersThat('seals').some((peer) => peer < self)) return false
-    // An earlier version cannot hold its clients back.
-    return groups.level < LEVEL_0_5 || !groups.members.some(isOpen)
+    return !groups.members.some(isOpen)
   }
 }

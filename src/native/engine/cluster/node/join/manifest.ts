@@ -6,7 +6,7 @@
 import { ByteReader, ByteWriter, equalBytes } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import type { GroupId } from '../../../../../base/identity.ts'
-import { FIRST_LEVEL, LEVEL_0_4, type Level } from '../../../../format/command/level.ts'
+import { type Level, LOWEST_LEVEL } from '../../../../format/command/level.ts'
 import {
   decodeShardMap,
   encodeShardMap,
@@ -80,9 +80,9 @@ export class StoredManifest {
     if (this.#needsCopy && ports.manifest.hasCopy === false) this.remember({}, () => {})
   }
 
-  /** A single node has nobody to ask for its manifest. Below this level, an earlier version could let the copy get old. */
+  /** A single node has nobody to ask for its manifest. */
   get #needsCopy(): boolean {
-    return this.facts.level >= LEVEL_0_4 && this.facts.members.members.length === 1
+    return this.facts.members.members.length === 1
   }
 
   /** Whether the disk has damaged the log of a group, and the other nodes have not repaired it yet. */
@@ -207,8 +207,8 @@ export function checkManifest(isForgotten: boolean, expected: number): void {
 export const NO_MANIFEST: Manifest = {
   membership: { founders: [], founded: false },
   shardMap: undefined,
-  level: FIRST_LEVEL,
-  foundingLevel: FIRST_LEVEL,
+  level: LOWEST_LEVEL,
+  foundingLevel: LOWEST_LEVEL,
   incarnations: [],
   isOutdated: false,
   members: listOf([]),
@@ -272,16 +272,14 @@ export function decodeManifest(bytes: Uint8Array): Manifest {
   for (let left = reader.u32(); left > 0; left--) founders.push(readMember(reader))
   const encoded = reader.blob()
   const shardMap = encoded.length === 0 ? undefined : decodeShardMap(encoded)
-  const level = reader.remaining === 0 ? FIRST_LEVEL : reader.u8()
-  // A `charter` file of version 0.1.0 ends here.
-  const rest = reader.remaining === 0 ? { incarnations: [], isOutdated: false } : readRest(reader)
-  const hasList = reader.remaining > 0
-  const members = hasList ? readMemberList(reader) : listOf(founders)
-  const readGroups = (): GroupId[] => (hasList ? reader.list(reader.u32(), () => reader.u32() as GroupId) : [])
+  const level = reader.u8()
+  const rest = readRest(reader)
+  const members = readMemberList(reader)
+  const readGroups = (): GroupId[] => reader.list(reader.u32(), () => reader.u32() as GroupId)
   const groups = { left: readGroups(), caughtUp: readGroups() }
-  const damaged = reader.remaining === 0 ? [] : readDamaged(reader)
-  const mayHavePromised = reader.remaining > 0 && reader.u8() === 1
-  const levels = { level, foundingLevel: reader.remaining === 0 ? FIRST_LEVEL : reader.u8() }
+  const damaged = readDamaged(reader)
+  const mayHavePromised = reader.u8() === 1
+  const levels = { level, foundingLevel: reader.u8() }
   const hasMetCluster = (reader.remaining > 0 && reader.u8() === 1) || undefined
   const firstZones = reader.remaining === 0 ? new Map<string, string>() : readFirstZones(reader)
   return {

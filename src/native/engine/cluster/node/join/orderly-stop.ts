@@ -7,7 +7,6 @@ import { type Transitions, transition } from '../../../../../base/assert.ts'
 import { META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { lastBackupMs } from '../../../../../contract/model/backup.ts'
-import { LEVEL_0_4 } from '../../../../format/command/level.ts'
 import { majorityOf } from '../../../protocol/raft/quorum.ts'
 import { DEFAULT_COPIES, type ListedMember } from '../../../wire/member.ts'
 import type { Group } from '../../group/group.ts'
@@ -194,9 +193,9 @@ export class OrderlyStop {
 
   /** Whether the cluster can change any role for this stop. */
   get #isSteered(): boolean {
-    const { level, shardMap, meta, memberList: list } = this.#parts.groups
+    const { shardMap, meta, memberList: list } = this.#parts.groups
     const { isStopped, settings } = this.#context
-    if (this.#isReleased || isStopped || level < LEVEL_0_4 || shardMap === undefined) return false
+    if (this.#isReleased || isStopped || shardMap === undefined) return false
     const fewest = settings.choosesRoles ? 1 : Math.min(DEFAULT_COPIES, list.copies)
     if (this.#listed === undefined || list.members.length <= fewest) return false
     return meta !== undefined && votersOf(meta).every(this.#isServing)

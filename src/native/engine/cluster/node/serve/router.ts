@@ -8,7 +8,6 @@ import type { Millis } from '../../../../../base/time.ts'
 import type { MemberProgress } from '../../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../../contract/model/status.ts'
 import { engineKind } from '../../../../format/command/admission.ts'
-import { LEVEL_0_5 } from '../../../../format/command/level.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
 import { type Channel, sendView } from '../../../../format/wire/channel.ts'
 import { commandOf, isCommand } from '../../../../format/wire/delivery.ts'
@@ -136,8 +135,8 @@ export class NodeRouter implements NodePart {
     this.#serve(source, frame, from)
   }
 
-  trusted(node: NodeId, isCurrent: boolean): void {
-    if (isCurrent) this.#programs.met(node)
+  trusted(node: NodeId): void {
+    this.#programs.met(node)
   }
 
   lost(node: NodeId): void {
@@ -538,8 +537,7 @@ export class NodeRouter implements NodePart {
     const node = source.isPeer ? this.#parts.leaders.relayFor(group) : this.#parts.leaders.nodeFor(group)
     // The leader would take a worker behind a jammed link for one of this node, and its messages would be stuck.
     if (node !== undefined && !(source.isLate && request.operation === OPERATION.consume)) {
-      const mayWitness = own !== undefined && this.#parts.groups.level >= LEVEL_0_5
-      const sent = mayWitness ? witnessed(request, own, node, this.#witnessWriter) : request
+      const sent = own === undefined ? request : witnessed(request, own, node, this.#witnessWriter)
       this.#forwards.forward(source, sent, node, this.#parts.leaders.leaderOf(group))
     } else if (this.#isLoadingAlone(group)) source.reply(request.id, REPLY.refused, LOADING)
     else source.reply(request.id, REPLY.notLeader, leaderHint(this.#parts.leaders.leaderOf(group)))

@@ -24,10 +24,8 @@ export interface NodePart {
   candidate?(node: ZonedMember): void
   /**
    * This node begins to exchange messages with a member.
-   *
-   * @param isCurrent false for version 0.1.0, which knows few frames
    */
-  trusted?(node: NodeId, isCurrent: boolean): void
+  trusted?(node: NodeId): void
   /** A peer has told its wall clock, for which this node asked at `asked` of its monotonic clock. */
   toldTime?(node: NodeId, asked: Millis, wallTime: WallMillis): void
   /** A peer has sent nothing for a moment. */

@@ -119,8 +119,6 @@ export type NodeEvent =
   | { readonly type: 'joining'; readonly node: NodeId }
   /** This node has been without a cluster for a while. */
   | { readonly type: 'unfounded'; readonly reason: string }
-  /** The cluster of a node cannot take this node in yet, because members run an older version. */
-  | { readonly type: 'waiting'; readonly node: NodeId }
   /** A node was removed from the cluster. */
   | { readonly type: 'removed'; readonly node: NodeId }
   /** The cluster has dropped a node that was gone. If that is this node, it joins again. */

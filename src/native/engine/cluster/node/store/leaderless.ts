@@ -3,7 +3,7 @@
 import { hashText } from '../../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { FIRST_LEVEL, LEVEL_0_3, LEVEL_0_6 } from '../../../../format/command/level.ts'
+import { LEVEL_0_6 } from '../../../../format/command/level.ts'
 import { readFenced } from '../../../../format/wire/fencing-token.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
@@ -56,16 +56,6 @@ const STRANDED = refusal(
 const LACKING = refusal(
   'UNREACHABLE',
   'this node has not got the eventually consistent maps from the other members yet: try again, or connect to another node',
-)
-
-const LOW_LEVEL = refusal(
-  'UNSUPPORTED',
-  'keys of eventually consistent maps can expire only in a cluster of level 4: upgrade all nodes to version 0.3.0, and finish the upgrade',
-)
-
-const LEVEL_PENDING = refusal(
-  'UNREACHABLE',
-  'this node does not know yet whether all members run version 0.3.0, as keys with a `ttl` need: try again',
 )
 
 export class Leaderless implements NodePart {
@@ -173,8 +163,8 @@ export class Leaderless implements NodePart {
     this.registers.outdated()
   }
 
-  trusted(node: NodeId, isCurrent: boolean): void {
-    if (isCurrent) this.eventual.connected(node)
+  trusted(node: NodeId): void {
+    this.eventual.connected(node)
   }
 
   lost(node: NodeId): void {
@@ -222,27 +212,8 @@ export class Leaderless implements NodePart {
 
   #answerEventual(source: Source, request: Request, isFenced?: () => boolean): void {
     if (this.eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING)
-    else if (request.operation === OPERATION.eventualTimed && !this.#canExpire)
-      source.reply(request.id, REPLY.refused, this.#levelRefusal)
     else if (request.operation === OPERATION.eventualWatch) this.eventual.watches.open(source, request)
     else this.eventual.request(source, request, isFenced)
-  }
-
-  /** Whether all members can store deadlines. The founders of a new cluster know that without a majority. */
-  get #canExpire(): boolean {
-    const { groups, manifest } = this.#parts
-    return groups.level >= LEVEL_0_3 || (manifest.facts.foundingLevel >= LEVEL_0_3 && this.#isLevelDue)
-  }
-
-  /** A node that has just joined has the first level, until it learns that of the cluster. */
-  get #levelRefusal(): Uint8Array {
-    return this.#parts.groups.level === FIRST_LEVEL || this.#isLevelDue ? LEVEL_PENDING : LOW_LEVEL
-  }
-
-  /** Whether the members are about to agree on the level that deadlines need. */
-  get #isLevelDue(): boolean {
-    const { groups, introductions } = this.#parts
-    return !groups.isLevelHeld && introductions.commonLevel() >= LEVEL_0_3
   }
 
   /** Whether this node leaves, and reaches no member that stays. The others then remove it without its new changes. */

@@ -3,7 +3,6 @@
 import { ByteReader } from '../../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis, WallMillis } from '../../../../../base/time.ts'
-import { LEVEL_0_4 } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import type { RaftMessage } from '../../../protocol/raft/message.ts'
 import { readGroupMessage } from '../../../wire/envelope.ts'
@@ -46,7 +45,7 @@ export class Replicas implements NodePart {
   /** A vote counts only once the voter has told its wall clock. So a new leader knows the clocks of a majority. */
   #lacksClock(from: NodeId, message: RaftMessage): boolean {
     if (message.type !== 'vote-reply' && message.type !== 'pre-vote-reply') return false
-    if (!message.granted || this.#parts.majority.knows(from) || this.#parts.groups.level < LEVEL_0_4) return false
+    if (!message.granted || this.#parts.majority.knows(from)) return false
     this.#askTime(from)
     return message.type === 'vote-reply'
   }

@@ -2,7 +2,6 @@
 
 import type { TroupeError } from '../../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
-import { LEVEL_0_4 } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import { LOCAL_GROUP, LocalLog } from '../../../host/local-log.ts'
 import { DEFAULT_COMPACTION } from '../../../host/snapshot-policy.ts'
@@ -45,7 +44,7 @@ export class NodeStorage implements NodePart {
     this.#context = context
     this.#groups = groups
     ports.snapshots.needsParity = (id) =>
-      groups.level >= LEVEL_0_4 && !ports.isDiskFull() && (groups.get(id)?.isAlone ?? groups.members.length === 1)
+      !ports.isDiskFull() && (groups.get(id)?.isAlone ?? groups.members.length === 1)
     const isVolatile = settings.durability === 'memory'
     const newLog = (group: GroupId, bytesBetween: number): LocalLog =>
       new LocalLog(ports, { group, isVolatile, isDamaged: manifest.isDamaged(group), bytesBetween })
@@ -56,7 +55,7 @@ export class NodeStorage implements NodePart {
     const isComplete = (): boolean => !groups.hasNew && readiness.areReady(groups.members, ports.self)
     const shortened = (): void => this.reviewLocalLogs()
     this.snapshotter = new Snapshotter(
-      { ...ports, damaged, isComplete, shortened, level: () => groups.level, fullPeers: () => readiness.full },
+      { ...ports, damaged, isComplete, shortened, fullPeers: () => readiness.full },
       compaction,
     )
     const stores = [this.eventualLog, this.registerLog]

@@ -28,7 +28,6 @@ function scene(term: number) {
   const deliveries = new Deliveries({
     barOf: () => undefined,
     inherited: () => undefined,
-    level: () => 6,
     clock: time,
     scheduler: time,
     time: { now: () => 0, when: () => 0 } as unknown as LeaderTime,

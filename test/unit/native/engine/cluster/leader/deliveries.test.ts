@@ -43,7 +43,6 @@ class Scene {
   readonly #deliveries = new Deliveries({
     barOf: () => undefined,
     inherited: () => undefined,
-    level: () => 6,
     clock: this.time,
     scheduler: this.time,
     time: { now: () => this.machine.ms * 1000, when: (due: number) => due / 1000 } as unknown as LeaderTime,

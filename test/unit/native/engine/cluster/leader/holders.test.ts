@@ -38,7 +38,6 @@ function scene(isInherited = false) {
   const deliveries = new Deliveries({
     barOf: () => undefined,
     inherited: () => (isInherited ? note : undefined),
-    level: () => 6,
     clock: time,
     scheduler: time,
     time: { now: () => machine.ms * 1000, when: () => 0 } as unknown as LeaderTime,

@@ -5,7 +5,6 @@ import { LeaderTime } from '../../../../../../src/native/engine/cluster/leader/l
 import { MajorityClock } from '../../../../../../src/native/engine/cluster/leader/majority-clock.ts'
 import { ON_TIME } from '../../../../../../src/native/engine/machine/table/calendar.ts'
 import { DOUBT } from '../../../../../../src/native/format/command/batch.ts'
-import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../../src/native/format/command/level.ts'
 
 const START: Millis = 1_900_000_000_000
 const HOUR: Millis = 3_600_000
@@ -40,9 +39,9 @@ class Computer implements Clock {
 }
 
 /** The time of a shard on a single node, whose log ends at `applied`. */
-function timeOn(clock: Computer, applied: number, level = LEVEL_0_3, calendar = ON_TIME): LeaderTime {
+function timeOn(clock: Computer, applied: number, calendar = ON_TIME): LeaderTime {
   const majority = new MajorityClock({ clock, members: () => [], jumped: () => {} })
-  return new LeaderTime({ clock, majority, machine: { time: applied, calendar }, level: () => level, voters: () => [] })
+  return new LeaderTime({ clock, majority, machine: { time: applied, calendar }, voters: () => [] })
 }
 
 const millis = (time: LeaderTime) => time.next() / 1000
@@ -129,7 +128,7 @@ describe('the calendar of a shard', () => {
     [-HOUR, undefined],
   ])('the calendar follows a step of %d ms after ten minutes, and the time does not', (step, doubt) => {
     const computer = new Computer(5)
-    const time = timeOn(computer, 0, LEVEL_0_4)
+    const time = timeOn(computer, 0)
     expect(told(time)).toBeUndefined()
     computer.step(step)
     expect(told(time)).toBe(doubt)
@@ -141,7 +140,7 @@ describe('the calendar of a shard', () => {
 
   test('the calendar follows a step back of more than three hours at once', () => {
     const computer = new Computer(5)
-    const time = timeOn(computer, 0, LEVEL_0_4)
+    const time = timeOn(computer, 0)
     told(time)
     computer.step(-4 * HOUR)
     expect(told(time)).toBe(computer.wallTime() * 1000)
@@ -153,57 +152,49 @@ describe('the calendar of a shard', () => {
     ['that is just before the log does not add the lead', START + 5, START + 5],
   ])('with a lead of a day, a clock %s', (_, logged, expected) => {
     const calendar = { ...ON_TIME, lead: 24 * HOUR * 1000 }
-    expect(millis(timeOn(new Computer(5), logged * 1000, LEVEL_0_4, calendar))).toBe(expected)
+    expect(millis(timeOn(new Computer(5), logged * 1000, calendar))).toBe(expected)
   })
 })
 
-describe('the wall clock of a single node below level 5', () => {
-  test('a leader adopts the time of its wall clock only if the clock has been ahead for ten minutes', () => {
+describe('the wall clock of a single node', () => {
+  test('if the wall clock of a leader is right again for a moment, the ten minutes until the calendar follows it begin anew', () => {
     const computer = new Computer(5)
     const time = leading(computer)
-    computer.step(HOUR)
-    time.next()
-    for (let minute = 1; minute < 10; minute++) {
-      computer.pass(MINUTE)
-      expect(millis(time) - computer.wallTime()).toBeLessThan(-HOUR + MINUTE)
+    for (const step of [HOUR, -HOUR]) {
+      computer.step(step)
+      time.next()
+      time.correction()
     }
-    computer.pass(MINUTE)
-    expect(millis(time)).toBeCloseTo(computer.wallTime(), 0)
-  })
-
-  test('if the wall clock of a leader is right again for a moment, the ten minutes until the leader adopts its time begin anew', () => {
-    const computer = new Computer(5)
-    const time = leading(computer)
-    computer.step(HOUR)
-    time.next()
-    computer.step(-HOUR)
-    time.next()
     computer.pass(20 * MINUTE)
     computer.step(HOUR)
-    expect(millis(time) - START).toBeLessThan(21 * MINUTE)
+    time.next()
+    expect(time.correction()).toBe(DOUBT.jumped)
   })
 
-  test('if another node has led meanwhile, the ten minutes until a leader adopts the time of its wall clock begin anew', () => {
+  test('if another node has led meanwhile, the ten minutes until the calendar follows the wall clock begin anew', () => {
     const [computer, other] = [new Computer(5), new Computer(9)]
     const time = leading(computer)
     const successor = leading(other)
+    time.correction()
     computer.step(HOUR)
     time.next()
+    time.correction()
     for (const each of [computer, other]) each.pass(20 * MINUTE)
     time.observe(successor.next(), true)
-    expect(millis(time) - START).toBeLessThan(21 * MINUTE)
+    time.next()
+    expect(time.correction()).toBe(DOUBT.jumped)
   })
 
   test('while the wall clock of a leader is behind, the time of the leader runs slower, by at most 1/256', () => {
     const computer = new Computer(5)
     const time = leading(computer)
-    computer.step(-2000)
+    computer.step(-800)
     const began = millis(time)
-    for (let second = 0; second < 256; second++) {
+    for (let second = 0; second < 128; second++) {
       computer.pass(1000)
       time.next()
     }
-    expect(millis(time) - began).toBeCloseTo(255_000, -1)
+    expect(millis(time) - began).toBeCloseTo(127_500, -1)
     computer.pass(10 * MINUTE)
     expect(millis(time)).toBeCloseTo(computer.wallTime(), 0)
   })

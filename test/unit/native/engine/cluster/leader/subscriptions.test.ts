@@ -49,11 +49,7 @@ function world() {
     shard.apply(batch.finish(time, LEVEL_0_2), () => {})
     subscriptions.advance()
   }
-  const open = (
-    id: number,
-    topic: string,
-    from: { readonly offset?: number; readonly seen?: number | undefined } = {},
-  ) =>
+  const open = (id: number, topic: string, from: { readonly offset?: number; readonly seen?: number } = {}) =>
     subscriptions.open(source, id, {
       topic,
       partition: 0,
@@ -91,10 +87,9 @@ describe('a subscription', () => {
     const { events, run, open } = world()
     open(1, 'room')
     open(2, 'empty')
-    open(3, 'empty', { seen: undefined })
     run(2, publishing('room', 1))
     run(3, deleting('room'), deleting('empty'), publishing('empty', 2))
-    expect(events).toEqual(['1 1', '1 deleted', '2 deleted', '3 2'])
+    expect(events).toEqual(['1 1', '1 deleted', '2 deleted'])
   })
 
   test('a subscription that reconnects is told if its topic was deleted and created again meanwhile', () => {
@@ -103,7 +98,7 @@ describe('a subscription', () => {
     run(20, deleting('room'), publishing('room', 3), publishing('room', 4), publishing('room', 5))
     open(1, 'room', { offset: 2, seen: 10 })
     open(2, 'room', { offset: 2, seen: 20 })
-    open(3, 'room', { offset: 9, seen: undefined })
+    open(3, 'room', { offset: 9 })
     expect(events).toEqual(['1 deleted', '2 5', '3 deleted'])
   })
 })

@@ -3,7 +3,6 @@ import type { NodeId } from '../../../../../../src/base/identity.ts'
 import { NO_MOVE_RULES } from '../../../../../../src/native/engine/cluster/group/pace.ts'
 import { Members } from '../../../../../../src/native/engine/cluster/member/members.ts'
 import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
-import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 
 const [SELF, SECOND, LEAVING, NEW] = ['n1', 'n2', 'n3', 'n4'] as NodeId[] as [NodeId, NodeId, NodeId, NodeId]
 
@@ -21,7 +20,6 @@ test('a new replica that has restarted gets a vote only once it has all entries 
   const groups = {
     shardMap: { epoch: 2, shards: [1], groups: [] },
     meta: { isLeader: false },
-    level: LEVEL_0_2,
     memberList: { ...listOf([]), version: 1 },
     all: new Map([[1, group]]),
     get: () => group,

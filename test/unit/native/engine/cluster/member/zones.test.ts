@@ -11,7 +11,7 @@ import {
 } from '../../../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { nextAcceptors } from '../../../../../../src/native/engine/cluster/paxos/acceptor-plan.ts'
 import type { Configuration } from '../../../../../../src/native/engine/protocol/raft/message.ts'
-import { NO_PAST, readIntroduction, writeIntroduction } from '../../../../../../src/native/engine/wire/introduction.ts'
+import { readIntroduction, writeIntroduction } from '../../../../../../src/native/engine/wire/introduction.ts'
 import { listOf, type MemberList } from '../../../../../../src/native/engine/wire/member.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
 import { concentration } from '../../../../../../src/native/format/sharding/zones.ts'
@@ -135,7 +135,7 @@ describe('the stored zones', () => {
       expected: 3,
       shards: 1,
       levels: { own: 4, agreed: 4 },
-      past: NO_PAST,
+      past: { generation: 0, starts: [], isOutdated: false, isReceiverOutdated: false },
     }
     const encode = (more: { members: MemberList; zone?: string }) => {
       const writer = new ByteWriter()

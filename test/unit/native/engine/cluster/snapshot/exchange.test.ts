@@ -194,12 +194,12 @@ describe('a transfer of a snapshot', () => {
   })
 
   test('a node sends at most a fixed number of bytes of a snapshot that the receiver has not confirmed yet', () => {
-    const shard = shardWith(...Array.from({ length: 80 }, (_, at) => at + 1))
+    const shard = shardWith(...Array.from({ length: 200 }, (_, at) => at + 1))
     const transfer = new Transfer(new Map([[LEADER, shard]]))
     transfer.send(LEADER)
     while (transfer.underWay > 0) {
       transfer.carry(1)
-      expect(transfer.underWayBytes).toBeLessThan(2 * MEBIBYTE + 256 * 1024)
+      expect(transfer.underWayBytes).toBeLessThan(8 * MEBIBYTE + 256 * 1024)
     }
     expect(transfer.restored().digest()).toBe(shard.digest())
   })

@@ -15,7 +15,7 @@ import { readWatchEvent } from '../../../../../../src/native/format/wire/request
 const SECOND = 1_000_000
 
 /** Opens a watch whose client gives back the credit for all that it gets. */
-function watched(readsTraces: boolean) {
+function watched() {
   const shard = new Shard(SHARD_LIMITS)
   const watches = new Watches(shard)
   const source = new Source(false, () => true, [])
@@ -26,7 +26,7 @@ function watched(readsTraces: boolean) {
     types.push(...decodeChanges(changes).map(({ type }) => type))
     taken += changes.length
   }
-  watches.open(source, 1, { map: 'm', from: '', until: '', revision: 0, creditBytes: 100, readsTraces })
+  watches.open(source, 1, { map: 'm', from: '', until: '', revision: 0, creditBytes: 100 })
   /** Executes a command for a key that lives for 100 ms. */
   const run = (time: number, kind: number): void => {
     const body = { map: 'm', key: 'k', value: Uint8Array.of(1), lifetime: lifetimeOf({ ttl: 100 }) }
@@ -43,17 +43,8 @@ function watched(readsTraces: boolean) {
   return { shard, watches, types, run, deliver }
 }
 
-test('a watch of version 0.1.0 keeps its credit, however many keys expire', () => {
-  const { types, run, deliver } = watched(false)
-  for (let at = 1; at <= 51; at++) {
-    run(at * SECOND, KEY_COMMAND.put)
-    deliver()
-  }
-  expect(types.filter((type) => type === 'delete')).toHaveLength(50)
-})
-
 test('an expiry does not get the trace of a `getAndDelete` that has come too late for its key', () => {
-  const { shard, watches, types, run, deliver } = watched(true)
+  const { shard, watches, types, run, deliver } = watched()
   run(SECOND, KEY_COMMAND.put)
   run(2 * SECOND, KEY_COMMAND.swapOut)
   watches.trace(shard.revision, { key: 'k', headers: Uint8Array.of(0, 0) })

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import { SHARD_LIMITS, Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { withDate } from '../../../../../../src/native/format/command/batch.ts'
-import { decodeChanges, withoutMarks } from '../../../../../../src/native/format/command/change.ts'
 import { COMMAND, decodeGetReply, encodeGet, STATUS } from '../../../../../../src/native/format/command/command.ts'
 import { encodePut, KEY_COMMAND, lifetimeOf } from '../../../../../../src/native/format/command/key.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
@@ -89,21 +88,10 @@ test('an entry removes only some of the keys that expire together, and the other
 test('a read that hides a key before the log has reached its expiry says so', () => {
   const shard = new Shard()
   run(shard, SECOND, [put('a', 1000)])
-  const query = bytes((writer) => encodeGet(writer, { map: 'm', key: 'a', level: LEVEL }))
+  const query = bytes((writer) => encodeGet(writer, { map: 'm', key: 'a' }))
   const read = (now: number) => decodeGetReply(shard.query(query, undefined, () => now))
   expect([read(2 * SECOND - 1).ttl, shard.isAheadOfLog]).toEqual([1, false])
   expect([read(2 * SECOND).status, shard.isAheadOfLog]).toEqual(['absent', true])
-})
-
-test('clients of earlier versions read a key that expires, and see its expiry as a deletion', () => {
-  const shard = new Shard()
-  run(shard, SECOND, [put('a', 1000, { length: 1 })])
-  const reply = shard.query(bytes((writer) => encodeGet(writer, { map: 'm', key: 'a' })))
-  expect([reply[0], ...reply.subarray(9)]).toEqual([STATUS.ok, 1])
-  run(shard, 2 * SECOND)
-  const { changes } = shard.changes.after(0, { map: 'm', from: '', until: '' }, ALL)
-  expect(decodeChanges(changes).map(({ type }) => type)).toEqual(['set', 'expired'])
-  expect(decodeChanges(withoutMarks(changes)).map(({ type }) => type)).toEqual(['set', 'delete'])
 })
 
 test('a swap that is sent again gets the same former value, also from a snapshot, until newer replies need the room', () => {
@@ -161,7 +149,7 @@ test('new values reuse the pages of those that have just expired, and leave no g
 test('a correction of the calendar keeps the remaining time of each key, also in snapshots from before and after it', () => {
   const ttlsOf = (shard: Shard) =>
     ['ann', 'bob'].map((key) => {
-      const query = bytes((writer) => encodeGet(writer, { map: 'm', key, level: LEVEL }))
+      const query = bytes((writer) => encodeGet(writer, { map: 'm', key }))
       return decodeGetReply(shard.query(query)).ttl
     })
   const shard = new Shard()

@@ -43,7 +43,7 @@ function groupWith(voters: readonly NodeId[]) {
     hasAnswered: () => true,
   } as unknown as NodeLiveness
   const readiness = new Readiness({ sendFrame: () => true })
-  readiness.trusted(PREFERRED, true)
+  readiness.trusted(PREFERRED)
   const leaders = new Leaders(groups, { leaderPlacement, liveness, readiness }, SELF)
   const passMinute = (from: number): void => {
     for (let now = from; now < from + 60_000; now += 1000) leaders.review(now, true)

@@ -8,10 +8,9 @@ import { TestCluster } from '../../cluster.ts'
 const [N1, N2] = ['n1', 'n2'] as [NodeId, NodeId]
 
 /** Three nodes, of which n1 leads all groups. `drops` may keep a frame from being sent. */
-async function start(shards: number, level = 5) {
+async function start(shards: number) {
   const wire = { sent: [] as (number | undefined)[], drops: (_from: string, _to: string, _frame: Uint8Array) => false }
   const cluster = new TestCluster(['n1', 'n2', 'n3'], shards, {
-    settings: { level },
     network(node, network) {
       const send = network.send.bind(network)
       network.send = (to, frame) => {
@@ -76,9 +75,4 @@ test('a leader that does not know of its successor gets no confirmation of a rea
   wire.drops = () => false
   await cluster.run(1000)
   expect(answers).toEqual(['new'])
-})
-
-test("below level 5, reads take Raft's own round at once", async () => {
-  const { read, count } = await start(2, 4)
-  expect([await read(1, 3), count(FRAME.round)]).toEqual([['old'], 0])
 })

@@ -13,14 +13,14 @@ function connected(): { readonly own: Readiness; readonly peer: Readiness } {
       return true
     },
   })
-  own.trusted(N2, true)
+  own.trusted(N2)
   return { own, peer }
 }
 
 test('a node tells each peer repeatedly that it is ready to lead, because a peer ignores this until it has accepted the data directory of the node', () => {
   const { own, peer } = connected()
   own.report({ isReady: true, isCurrent: false })
-  peer.trusted(N1, true)
+  peer.trusted(N1)
   expect(peer.isReady(N1)).toBe(false)
   own.report({ isReady: true, isCurrent: false })
   expect(peer.isReady(N1)).toBe(true)
@@ -29,7 +29,7 @@ test('a node tells each peer repeatedly that it is ready to lead, because a peer
 test('a node reports that it is not ready when it meets a peer, and reports again at each review', () => {
   const told: unknown[] = []
   const readiness = new Readiness({ sendFrame: (_, frame) => told.push(frame[1]) > 0 })
-  readiness.trusted(N2, true)
+  readiness.trusted(N2)
   readiness.report({ isReady: true, isCurrent: false })
   readiness.report({ isReady: true, isCurrent: false })
   expect(told).toEqual([0, READY, READY])
@@ -37,7 +37,7 @@ test('a node reports that it is not ready when it meets a peer, and reports agai
 
 test('a node that has once caught up says so from then on, also while it is not ready', () => {
   const { own, peer } = connected()
-  peer.trusted(N1, true)
+  peer.trusted(N1)
   const reports = [false, true, false].map((isCurrent) => {
     own.report({ isReady: false, isCurrent })
     return [own.hasCaughtUp(), peer.hasCaughtUp(N1), peer.isReady(N1)]

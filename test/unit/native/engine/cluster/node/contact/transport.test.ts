@@ -6,7 +6,6 @@ import type { GroupId, NodeId } from '../../../../../../../src/base/identity.ts'
 import { SendWindow, Transport } from '../../../../../../../src/native/engine/cluster/node/contact/transport.ts'
 import type { NodeContext } from '../../../../../../../src/native/engine/cluster/node/shared/context.ts'
 import { DEFAULT_TIMING } from '../../../../../../../src/native/engine/protocol/raft/config.ts'
-import { LEVEL } from '../../../../../../../src/native/format/command/level.ts'
 import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
 import { EventQueue } from '../../../../../../../src/testing/simulation/world/event-queue.ts'
 import { TestCluster } from '../../cluster.ts'
@@ -58,11 +57,11 @@ function settle(sender: End, receiver: End): void {
 
 test('a node handles the requests that came before it trusted their sender, and then gets further ones', () => {
   const [sender, receiver] = [new End(), new End()]
-  sender.transport.trust(PEER, LEVEL)
+  sender.transport.trust(PEER)
   sender.transport.sendForApplications(PEER, REQUEST)
   sender.deliver(receiver)
   expect(receiver.handled).toBe(0)
-  receiver.transport.trust(PEER, LEVEL)
+  receiver.transport.trust(PEER)
   sender.transport.sendForApplications(PEER, REQUEST)
   settle(sender, receiver)
   expect(receiver.handled).toBe(2)
@@ -105,7 +104,7 @@ test('a watch, a consumer and a subscription begin although their node forwards 
 
 test('a node confirms requests later if its connection has no room, although the peer can send no further request', () => {
   const [sender, receiver] = [new End(), new End()]
-  for (const end of [sender, receiver]) end.transport.trust(PEER, LEVEL)
+  for (const end of [sender, receiver]) end.transport.trust(PEER)
   receiver.hasRoom = false
   for (let count = 0; count < 2; count++) sender.transport.sendForApplications(PEER, REQUEST)
   settle(sender, receiver)

@@ -27,28 +27,9 @@ const manifest = {
   damaged: [{ group: 5 as GroupId, confirmed: { index: 8, term: 2 } }],
   mayHavePromised: true,
 }
-/** The bytes after the level: a flag, the number of incarnations, and one of them. */
-const REST_BYTES = 1 + 4 + (4 + 2) + 8 + 8
-/** The bytes after the incarnations: the members, the removed nodes, the copies, lists of groups, a flag, and a level. */
-const MEMBERS_BYTES = 8 + 4 + (4 + 2) + (4 + 2) + (4 + 7) + 1 + 4 + (4 + 2) + 1 + 4 + 4 + 4 + 4 + (4 + 4 + 8 + 8) + 2
 
 test('the manifest of a node, a file with its members and level, is unchanged after it was encoded and decoded', () => {
   expect(decodeManifest(encodeManifest(manifest))).toEqual(manifest)
-})
-
-test('a manifest file (the members that a node knows) of a version without command levels is read as one of level 1', () => {
-  expect(decodeManifest(encodeManifest(manifest).slice(0, -1 - REST_BYTES - MEMBERS_BYTES))).toEqual({
-    ...manifest,
-    mayHavePromised: false,
-    level: 1,
-    foundingLevel: 1,
-    incarnations: [],
-    isOutdated: false,
-    members: listOf(founders),
-    left: [],
-    caughtUp: [],
-    damaged: [],
-  })
 })
 
 test('a node that has lost its manifest file starts only if `join` names others, who know the members', () => {
