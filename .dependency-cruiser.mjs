@@ -20,8 +20,8 @@ const LAYERS = {
     'integration',
     'entry',
   ],
-  'src/api': ['data', 'message', 'link', 'actor entity', 'workflow', 'runtime'],
-  'src/native': ['format', 'client engine'],
+  'src/api': ['data', 'message', 'transaction link', 'actor entity', 'workflow', 'runtime'],
+  'src/native': ['format', 'client engine', 'keeper'],
   'src/native/engine': ['records', 'protocol', 'machine', 'wire', 'host', 'cluster'],
 }
 
@@ -52,6 +52,12 @@ const layerRules = Object.entries(LAYERS).flatMap(([parent, layers]) => {
 export default {
   forbidden: [
     ...layerRules,
+    forbid(
+      'keeper-is-a-client',
+      'The keeper of backups runs beside a node, and reaches it as any client does.',
+      { path: '^src/native/keeper/' },
+      { path: '^src/native/engine/' },
+    ),
     forbid(
       'adapters-know-the-contract-only',
       'An adapter implements the contract by itself. From the layers above the contract it takes only the real clock, randomness, and the means to start a renewer.',

@@ -1,7 +1,7 @@
 /** A target of backups in memory. */
 
 import { TroupeError } from '../src/base/error.ts'
-import type { Archive, StoredFile } from '../src/native/client/keeper/ports.ts'
+import type { Archive, StoredFile } from '../src/native/keeper/ports.ts'
 
 export class MemoryArchive implements Archive {
   readonly target = 'memory'

@@ -13,6 +13,7 @@ const LATER = [
   /^api\/entity\/(call|definition|owner|peer)\//,
   /^api\/message\/(?!activity|returned-values|retry|solitude|worker-problems)/,
   /^api\/runtime\/(absent-broker|actor-parts|backup-option|conversion\/|copy\/|due-work|engine-measures|members|moves|nodes|opening|relay\.|shards)/,
+  /^api\/transaction\//,
   /^api\/workflow\/(?!call\/workflows)/,
   /^base\/(calendar\/|value\/(encoding|value-table))/,
   /^contract\/(convention\/(counter|death-notice|message|outbox|rate)|middleware\/combined|model\/eventual\/(item|page|step))/,

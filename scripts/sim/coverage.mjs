@@ -5,7 +5,7 @@ import { sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
 /** The code that runs in production, without `platform/`, which the simulation replaces. */
-const FOLDERS = ['api/data', 'api/message', 'native']
+const FOLDERS = ['api/data', 'api/message', 'api/transaction', 'native']
 
 /** @typedef {Record<string, boolean>} Functions whether each was called, by its file, position and name */
 

@@ -210,9 +210,6 @@ export type {
   UnreadRecord,
 } from '../api/message/topic.ts'
 export { defineTopic } from '../api/message/topic.ts'
-export type { TenantTransaction } from '../api/message/transaction.ts'
-export type { Transaction } from '../api/message/transaction-run.ts'
-export type { TransactionScanOptions } from '../api/message/transaction-scan.ts'
 export type {
   BatchContext,
   BatchHandler,
@@ -248,6 +245,9 @@ export type {
   TroupeWith,
   WithoutOptions,
 } from '../api/runtime/troupe-with.ts'
+export type { Transaction } from '../api/transaction/run.ts'
+export type { TransactionScanOptions } from '../api/transaction/scan.ts'
+export type { TenantTransaction } from '../api/transaction/transaction.ts'
 export { type AnyWorkflowOptions, defineWorkflow, type OptionsArgument } from '../api/workflow/definition/define.ts'
 export type {
   DeletedRuns,

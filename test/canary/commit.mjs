@@ -79,7 +79,7 @@ export const COMMIT = [
   },
   {
     name: 'give a transaction no turn after a conflict',
-    file: 'api/message/transaction-turn.js',
+    file: 'api/transaction/turn.js',
     find: 'const holdMs = Math.min(Math.ceil(HOLD_MS + 2 * this.#longestMs), TURN_LIMIT_MS);',
     replace: 'const holdMs = HOLD_MS; if (holdMs > 0) return undefined;',
     seeds: 5,

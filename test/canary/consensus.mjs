@@ -148,7 +148,7 @@ export const CONSENSUS = [
   },
   {
     name: 'let a transaction that only reads end although one of its keys was changed',
-    file: 'api/message/transaction-run.js',
+    file: 'api/transaction/run.js',
     find: 'revisionOf(other) === revisionOf(read)',
     replace: 'true',
     seeds: 20,
@@ -156,7 +156,7 @@ export const CONSENSUS = [
   },
   {
     name: 'let a transaction write a key whatever its revision is',
-    file: 'api/message/transaction-run.js',
+    file: 'api/transaction/run.js',
     find: '{ ifRevision: revisionOf(read), ...effect }',
     replace: 'effect',
     seeds: 20,

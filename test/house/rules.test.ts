@@ -71,6 +71,7 @@ const layers: readonly Violation[] = [
   crossing('api/data', 'adapter/redis', 'layer-of-api'),
   crossing('api/data', 'api/message', 'layer-of-data'),
   crossing('native/client', 'api/data', 'layer-of-native'),
+  crossing('native/keeper', 'native/engine/machine', 'keeper-is-a-client'),
   crossing('native/client', 'native/engine/machine', 'layer-of-client'),
   crossing('native/engine/host', 'native/client', 'layer-of-engine'),
   crossing('native/format', 'native/engine/machine', 'layer-of-format'),

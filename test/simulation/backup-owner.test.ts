@@ -3,8 +3,8 @@ import { TroupeError } from '../../src/base/error.ts'
 import { pause } from '../../src/call/pause.ts'
 import { CATALOGUE } from '../../src/contract/convention/catalogue.ts'
 import { BackupEncoder, TITLE } from '../../src/native/client/backup/format.ts'
-import { LEASE_MS, RENEW_MS } from '../../src/native/client/keeper/ownership.ts'
-import { SharedRecord } from '../../src/native/client/keeper/record.ts'
+import { LEASE_MS, RENEW_MS } from '../../src/native/keeper/ownership.ts'
+import { SharedRecord } from '../../src/native/keeper/record.ts'
 import type { MemoryArchive } from '../memory-archive.ts'
 import {
   backedUp,

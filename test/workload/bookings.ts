@@ -6,8 +6,8 @@
  */
 
 import type { MapDefinition } from '../../src/api/data/map/map.ts'
-import type { Transaction } from '../../src/api/message/transaction-run.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import type { Transaction } from '../../src/api/transaction/run.ts'
 import { pick } from '../../src/base/random.ts'
 import type { Millis } from '../../src/base/time.ts'
 import type { ProgramContext } from '../../src/testing/simulation/cluster/program.ts'

@@ -4,8 +4,8 @@
  */
 
 import { defineMap } from '../../src/api/data/map/map.ts'
-import type { Transaction } from '../../src/api/message/transaction-run.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import type { Transaction } from '../../src/api/transaction/run.ts'
 import { required } from '../../src/base/assert.ts'
 import type { Millis } from '../../src/base/time.ts'
 import type { ProgramContext } from '../../src/testing/simulation/cluster/program.ts'

@@ -66,6 +66,8 @@ import { type ScheduleOptions, type ScheduleTime, setSchedule } from '../message
 import { Solitude } from '../message/solitude.ts'
 import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
+import { WorkerProblems } from '../message/worker-problems.ts'
+import type { TransactionParts } from '../transaction/run.ts'
 import {
   isPlaced,
   type PlacedTransaction,
@@ -74,9 +76,7 @@ import {
   transactAt,
   transactForTenant,
   type Use,
-} from '../message/transaction.ts'
-import type { TransactionParts } from '../message/transaction-run.ts'
-import { WorkerProblems } from '../message/worker-problems.ts'
+} from '../transaction/transaction.ts'
 import { Workflows, workflowCalls } from '../workflow/call/workflows.ts'
 import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import { type ActorParts, createActorParts } from './actor-parts.ts'

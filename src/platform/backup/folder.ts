@@ -3,7 +3,7 @@
 import { type FileHandle, mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { messageOf, TroupeError } from '../../base/error.ts'
-import type { StoredFile } from '../../native/client/keeper/ports.ts'
+import type { StoredFile } from '../../native/keeper/ports.ts'
 import { whenFree } from '../disk/busy-file.ts'
 import { makePrivate } from '../disk/private-file.ts'
 import { syncDirectory } from '../disk/sync-directory.ts'

@@ -1,7 +1,7 @@
 /** The messages between a node and the thread of its backups. */
 
 import type { Millis, WallMillis } from '../../base/time.ts'
-import type { BackupState, Failure } from '../../native/client/keeper/ports.ts'
+import type { BackupState, Failure } from '../../native/keeper/ports.ts'
 import type { LogReport } from '../../telemetry/log/event.ts'
 import type { PortEnd } from '../thread/port-channel.ts'
 

@@ -1,7 +1,7 @@
 /** The requests that a folder and a bucket both answer. */
 
 import type { BackupSettings } from '../../api/runtime/backup-option.ts'
-import type { StoredFile } from '../../native/client/keeper/ports.ts'
+import type { StoredFile } from '../../native/keeper/ports.ts'
 
 export interface Attempt {
   readonly signal: AbortSignal

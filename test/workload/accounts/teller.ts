@@ -1,8 +1,8 @@
 /** Makes and records the calls of the `accounts` workload. A teller runs in the simulation, and against real nodes. */
 
-import type { Transaction } from '../../../src/api/message/transaction-run.ts'
 import type { HandlerContext, Worker } from '../../../src/api/message/worker/handler.ts'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
+import type { Transaction } from '../../../src/api/transaction/run.ts'
 import { pick, type Random } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/time.ts'
 import type { AccountEvent, Begun } from '../check/accounts.ts'

@@ -7,7 +7,7 @@ import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
 import type { AfterRules, JsonFitting, ValuesOption } from '../../data/values.ts'
 import type { QueueDefinition } from '../../message/queue.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
-import type { Transaction } from '../../message/transaction-run.ts'
+import type { Transaction } from '../../transaction/run.ts'
 import type { RunRequest } from './request.ts'
 import type { Stored } from './stored.ts'
 

@@ -3,8 +3,8 @@
 import type { WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { defineMap } from '../../data/map/map.ts'
-import { transact } from '../../message/transaction.ts'
-import type { TransactionParts } from '../../message/transaction-run.ts'
+import type { TransactionParts } from '../../transaction/run.ts'
+import { transact } from '../../transaction/transaction.ts'
 import { gateKey, PLACEMENT } from './mail.ts'
 import type { StoreParts } from './store.ts'
 

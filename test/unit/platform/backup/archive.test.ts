@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import dns from 'node:dns'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
-import type { Archive } from '../../../../src/native/client/keeper/ports.ts'
+import type { Archive } from '../../../../src/native/keeper/ports.ts'
 import { BucketScene, type Exchange, errorOf, type Kind } from './bucket-scene.ts'
 
 /** Two parts on a small node. */

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { onTestFinished, vi } from 'vitest'
 import { parseBackup } from '../../../../src/api/runtime/backup-option.ts'
 import type { Millis, Timer } from '../../../../src/base/time.ts'
-import type { Archive } from '../../../../src/native/client/keeper/ports.ts'
+import type { Archive } from '../../../../src/native/keeper/ports.ts'
 import { openArchive } from '../../../../src/platform/backup/archive.ts'
 import { VirtualTime } from '../../native/client/world.ts'
 

@@ -8,7 +8,7 @@ import { isHiddenQueue } from '../../../../contract/convention/death-notice.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
 import type { CompleteDriver } from '../../../../contract/middleware/complete.ts'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
-import { takeOver } from '../../../../native/client/keeper/marks.ts'
+import { takeOver } from '../../../../native/keeper/marks.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
 import {

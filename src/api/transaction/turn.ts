@@ -10,7 +10,7 @@ import { allEnded } from '../../call/steps.ts'
 import type { Reserved, Turn } from '../../contract/contract.ts'
 import type { UpdateSlot } from '../data/map/update-queue.ts'
 import { within } from '../data/waiting.ts'
-import { optionsLeft, type TransactionCall, type TransactionRun } from './transaction-run.ts'
+import { optionsLeft, type TransactionCall, type TransactionRun } from './run.ts'
 
 /** How long the turn for a key lasts at most, so that neither an endless function nor the line of another key blocks it. */
 const TURN_MS: Millis = 1000

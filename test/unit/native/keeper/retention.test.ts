@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { expired } from '../../../../../src/native/client/keeper/retention.ts'
+import { expired } from '../../../../src/native/keeper/retention.ts'
 
 const backupsOf = (...numbers: number[]) =>
   numbers.map((number) => ({ number, name: `${number}`, bytes: 1, savedAt: 0, cluster: 1, isContested: false }))

@@ -1,8 +1,8 @@
 /** The names of the backups in a target. They tell their order and their clusters, so a target needs no index. */
 
-import { dateAt, parseTime } from '../../../base/calendar/date.ts'
-import { TroupeError } from '../../../base/error.ts'
-import type { WallMillis } from '../../../base/time.ts'
+import { dateAt, parseTime } from '../../base/calendar/date.ts'
+import { TroupeError } from '../../base/error.ts'
+import type { WallMillis } from '../../base/time.ts'
 import type { Archive, StoredFile } from './ports.ts'
 
 export interface BackupName {

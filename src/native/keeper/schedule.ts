@@ -3,9 +3,9 @@
  * record, and counts from there with its monotonic clock. So a wrong wall clock neither hurries backups nor stops them.
  */
 
-import { pauseLength } from '../../../base/backoff.ts'
-import type { Clock, Millis } from '../../../base/time.ts'
-import { lateAfter } from '../../../contract/model/backup.ts'
+import { pauseLength } from '../../base/backoff.ts'
+import type { Clock, Millis } from '../../base/time.ts'
+import { lateAfter } from '../../contract/model/backup.ts'
 import type { BackupRecord, LastBackup } from './record.ts'
 
 const AT_ONCE: Millis = Number.NEGATIVE_INFINITY

@@ -1,11 +1,11 @@
 /** The ports through which automatic backups reach their node and their target. */
 
-import { type ErrorCode, isTroupeError, messageOf } from '../../../base/error.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
-import type { BackupStatus } from '../../../contract/model/backup.ts'
-import type { Log } from '../../../telemetry/log/log.ts'
-import { redactText } from '../../../telemetry/log/redact.ts'
-import type { NativeDriver } from '../native.ts'
+import { type ErrorCode, isTroupeError, messageOf } from '../../base/error.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
+import type { BackupStatus } from '../../contract/model/backup.ts'
+import type { Log } from '../../telemetry/log/log.ts'
+import { redactText } from '../../telemetry/log/redact.ts'
+import type { NativeDriver } from '../client/native.ts'
 
 export interface StoredFile {
   readonly name: string

@@ -1,17 +1,17 @@
 /** Clusters that share a slow target in virtual time. Their keepers are real, and their only data is the shared record and the marks. */
 
-import { TroupeError } from '../../../../../src/base/error.ts'
-import { SeededRandom } from '../../../../../src/base/random.ts'
-import { pause } from '../../../../../src/call/pause.ts'
-import { makeLastBackup } from '../../../../../src/native/client/keeper/ending.ts'
-import { FirstStart } from '../../../../../src/native/client/keeper/first-start.ts'
-import { BackupKeeper } from '../../../../../src/native/client/keeper/keeper.ts'
-import { DirectoryMarks, type KeeperPorts } from '../../../../../src/native/client/keeper/marks.ts'
-import { Ownership } from '../../../../../src/native/client/keeper/ownership.ts'
-import type { Archive, BackupPorts } from '../../../../../src/native/client/keeper/ports.ts'
-import { Computer } from '../../../../../src/testing/simulation/world/computer.ts'
-import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
-import { MemoryArchive } from '../../../../memory-archive.ts'
+import { TroupeError } from '../../../../src/base/error.ts'
+import { SeededRandom } from '../../../../src/base/random.ts'
+import { pause } from '../../../../src/call/pause.ts'
+import { makeLastBackup } from '../../../../src/native/keeper/ending.ts'
+import { FirstStart } from '../../../../src/native/keeper/first-start.ts'
+import { BackupKeeper } from '../../../../src/native/keeper/keeper.ts'
+import { DirectoryMarks, type KeeperPorts } from '../../../../src/native/keeper/marks.ts'
+import { Ownership } from '../../../../src/native/keeper/ownership.ts'
+import type { Archive, BackupPorts } from '../../../../src/native/keeper/ports.ts'
+import { Computer } from '../../../../src/testing/simulation/world/computer.ts'
+import { EventQueue } from '../../../../src/testing/simulation/world/event-queue.ts'
+import { MemoryArchive } from '../../../memory-archive.ts'
 
 const KEEP = 2
 

@@ -3,12 +3,12 @@
  * work. If two nodes believe that they are this member, the epochs of the restoration stop one of them.
  */
 
-import { defined } from '../../../base/argument.ts'
-import { type Pauses, pauseLength } from '../../../base/backoff.ts'
-import { ignoreConflict, ignoring, isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
-import { pauseUnlessAborted } from '../../../call/pause.ts'
-import { describeProgress, type RestoreProgress } from '../../../contract/model/backup.ts'
+import { defined } from '../../base/argument.ts'
+import { type Pauses, pauseLength } from '../../base/backoff.ts'
+import { ignoreConflict, ignoring, isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { describeProgress, type RestoreProgress } from '../../contract/model/backup.ts'
 import { type Listing, listingOf, refuseContested, type StoredBackup } from './history.ts'
 import type { KeeperPorts } from './marks.ts'
 import { OtherOwner, type Ownership } from './ownership.ts'

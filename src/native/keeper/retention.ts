@@ -1,6 +1,6 @@
 /** Says which backups belong to the history of a cluster, and which of them the retention must spare. */
 
-import { TroupeError } from '../../../base/error.ts'
+import { TroupeError } from '../../base/error.ts'
 import { type Listing, ownerFileOf, type StoredBackup } from './history.ts'
 import type { Failure } from './ports.ts'
 import type { BackupRecord } from './record.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { readName } from '../../../../../src/native/client/keeper/history.ts'
-import { LEASE_MS, RENEW_MS } from '../../../../../src/native/client/keeper/ownership.ts'
-import { testSeeds } from '../../../../seeds.ts'
+import { readName } from '../../../../src/native/keeper/history.ts'
+import { LEASE_MS, RENEW_MS } from '../../../../src/native/keeper/ownership.ts'
+import { testSeeds } from '../../../seeds.ts'
 import { type Change, Cluster, World } from './clusters.ts'
 
 const EVERY_MS = 4000

@@ -3,14 +3,14 @@
  * See docs/decisions/0133-marks-tell-a-directory-from-its-copy.md.
  */
 
-import { ignoreConflict, TroupeError } from '../../../base/error.ts'
-import { type Random, randomId } from '../../../base/random.ts'
-import type { Millis, TimePorts, WallMillis } from '../../../base/time.ts'
-import { ValueCodec } from '../../../base/value/codec.ts'
-import { isLost } from '../../../base/value/lost-value.ts'
-import { pause } from '../../../call/pause.ts'
-import type { Facets } from '../../../contract/contract.ts'
-import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
+import { ignoreConflict, TroupeError } from '../../base/error.ts'
+import { type Random, randomId } from '../../base/random.ts'
+import type { Millis, TimePorts, WallMillis } from '../../base/time.ts'
+import { ValueCodec } from '../../base/value/codec.ts'
+import { isLost } from '../../base/value/lost-value.ts'
+import { pause } from '../../call/pause.ts'
+import type { Facets } from '../../contract/contract.ts'
+import { CATALOGUE } from '../../contract/convention/catalogue.ts'
 import { listingIn, markFileOf, ownerFileOf } from './history.ts'
 import { LEASE_MS, RENEW_MS, twice, WATCH_MS } from './ownership.ts'
 import type { BackupPorts } from './ports.ts'

@@ -3,12 +3,12 @@
  * See docs/decisions/0097-backups-are-a-numbered-history.md.
  */
 
-import { defined } from '../../../base/argument.ts'
-import { isTroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
-import { ValueCodec } from '../../../base/value/codec.ts'
-import { JoinedSignal } from '../../../call/aborts.ts'
-import { pauseUnlessAborted } from '../../../call/pause.ts'
+import { defined } from '../../base/argument.ts'
+import { isTroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import { ValueCodec } from '../../base/value/codec.ts'
+import { JoinedSignal } from '../../call/aborts.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import { BackupAttempt } from './attempt.ts'
 import type { Listing } from './history.ts'
 import type { KeeperPorts } from './marks.ts'

@@ -1,7 +1,7 @@
 /** Finds out that this node has outlived all data of its cluster, so that it only keeps new nodes from a restore. */
 
-import type { Millis } from '../../../base/time.ts'
-import { pauseUnlessAborted } from '../../../call/pause.ts'
+import type { Millis } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import { type Ownership, RENEW_MS } from './ownership.ts'
 import type { BackupPorts } from './ports.ts'
 

@@ -17,14 +17,8 @@ import { CALL_OPTIONS, checkedCall, checkFence, FENCED_OPTIONS, type FencedCall 
 import { checkKey, checkTenant } from '../data/key.ts'
 import { checkName } from '../data/name.ts'
 import { endOfCall } from '../data/waiting.ts'
-import {
-  type Snapshot,
-  type Transaction,
-  type TransactionCall,
-  type TransactionParts,
-  TransactionRun,
-} from './transaction-run.ts'
-import { EngineTurns, LocalTurn } from './transaction-turn.ts'
+import { type Snapshot, type Transaction, type TransactionCall, type TransactionParts, TransactionRun } from './run.ts'
+import { EngineTurns, LocalTurn } from './turn.ts'
 
 /** The pauses after conflicts without a turn in the engine stay short, because a transaction that waits longer than its rivals keeps losing. */
 const PAUSES: Pauses = { firstMs: 2, longestMs: 32 }

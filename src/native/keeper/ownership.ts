@@ -3,10 +3,10 @@
  * See docs/decisions/0097-backups-are-a-numbered-history.md.
  */
 
-import { TroupeError } from '../../../base/error.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
-import { atDeadline } from '../../../call/deadlines.ts'
-import { orAborted, pause, repeat } from '../../../call/pause.ts'
+import { TroupeError } from '../../base/error.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
+import { atDeadline } from '../../call/deadlines.ts'
+import { orAborted, pause, repeat } from '../../call/pause.ts'
 import { hasReturned, type Listing, listingOf, ownerFileOf } from './history.ts'
 import type { Archive } from './ports.ts'
 

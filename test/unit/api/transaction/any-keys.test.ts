@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
-import type { Transaction } from '../../../../src/api/message/transaction-run.ts'
+import type { Transaction } from '../../../../src/api/transaction/run.ts'
 import { wrongRevision } from '../../../../src/contract/errors.ts'
-import { openWithQueues, openWorld } from './world.ts'
+import { openWithQueues, openWorld } from '../message/world.ts'
 
 const accounts = defineMap<number>('accounts')
 const events = defineMap<number>('events', { sharding: 'range' })

@@ -1,6 +1,6 @@
 /** The last backup of a cluster that stops, and the release of its target. */
 
-import { isTroupeError } from '../../../base/error.ts'
+import { isTroupeError } from '../../base/error.ts'
 import { BackupAttempt } from './attempt.ts'
 import type { KeeperPorts } from './marks.ts'
 import type { Ownership } from './ownership.ts'

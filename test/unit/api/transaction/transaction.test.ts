@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
-import type { Transaction } from '../../../../src/api/message/transaction-run.ts'
-import { openWorld } from './world.ts'
+import type { Transaction } from '../../../../src/api/transaction/run.ts'
+import { openWorld } from '../message/world.ts'
 
 const credits = defineMap<number>('credits', { placement: 'shop' })
 const debts = defineMap<number>('debts', { placement: 'shop' })

@@ -1,10 +1,10 @@
 /** One attempt to add a backup to the history. The record lets only one node at a time reserve a number. */
 
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
-import { pause } from '../../../call/pause.ts'
-import { isServing } from '../../../contract/model/status.ts'
-import { BackupEncoder, TITLE } from '../backup/format.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import { pause } from '../../call/pause.ts'
+import { isServing } from '../../contract/model/status.ts'
+import { BackupEncoder, TITLE } from '../client/backup/format.ts'
 import { type Listing, listingOf, nameOf, ownerFileOf, readName, type StoredBackup } from './history.ts'
 import type { KeeperPorts } from './marks.ts'
 import { OtherOwner, type Ownership } from './ownership.ts'

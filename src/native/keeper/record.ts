@@ -3,12 +3,12 @@
  * still counts as empty. Each backup contains it, and thereby tells a restored cluster which history it continues.
  */
 
-import type { Millis, WallMillis } from '../../../base/time.ts'
-import { ValueCodec } from '../../../base/value/codec.ts'
-import { isLost } from '../../../base/value/lost-value.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
-import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
-import type { NativeDriver } from '../native.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
+import { ValueCodec } from '../../base/value/codec.ts'
+import { isLost } from '../../base/value/lost-value.ts'
+import type { CallOptions } from '../../contract/contract.ts'
+import { CATALOGUE } from '../../contract/convention/catalogue.ts'
+import type { NativeDriver } from '../client/native.ts'
 import type { BackupName } from './history.ts'
 import type { Failure, StoredFile } from './ports.ts'
 

@@ -30,12 +30,12 @@ import { ALL_KEYS } from '../data/map/write-queue.ts'
 import { checkStrongMap } from '../data/name.ts'
 import { unreadable, validate } from '../data/schema.ts'
 import { type CallEnd, within } from '../data/waiting.ts'
-import { checkEntry, EffectBuffer, entryName } from './effects.ts'
-import type { MessageParts } from './parts.ts'
-import type { QueueDefinition, SendOptions } from './queue.ts'
-import { isKeyConflict, tracedEffects } from './settlement.ts'
-import type { PublishOptions, TopicDefinition } from './topic.ts'
-import { type Scan, Scans, scanOf, type TransactionScanOptions } from './transaction-scan.ts'
+import { checkEntry, EffectBuffer, entryName } from '../message/effects.ts'
+import type { MessageParts } from '../message/parts.ts'
+import type { QueueDefinition, SendOptions } from '../message/queue.ts'
+import { isKeyConflict, tracedEffects } from '../message/settlement.ts'
+import type { PublishOptions, TopicDefinition } from '../message/topic.ts'
+import { type Scan, Scans, scanOf, type TransactionScanOptions } from './scan.ts'
 
 /** The access of a function to its transaction. It may use any keys of any strong maps. */
 export interface Transaction {
