@@ -110,7 +110,7 @@ export default {
       {
         dependencyTypes: ['npm-no-pkg', 'npm-unknown', 'npm-dev'],
         dependencyTypesNot: ['type-only'],
-        pathNot: `node_modules/(@platformatic/kafka|age-encryption|croner|csv-parse|msgpackr|string-width|${PEERS.join('|')})/`,
+        pathNot: `node_modules/(@bufbuild/protobuf|@platformatic/kafka|age-encryption|croner|csv-parse|msgpackr|string-width|${PEERS.join('|')})/`,
       },
     ),
     {

@@ -40,8 +40,12 @@ const LIBRARIES = { ...Object.fromEntries(libraries.map((name) => [name, `entry/
  */
 const CHUNK = 'platform/shared/[name]-[hash]'
 const ENGINE_SOURCE = 'platform/thread/engine-source'
-/** The licence of each package that the bundle includes. Its dependencies follow a package. */
+/**
+ * The licence of each package that the bundle includes. Its dependencies follow a package. One without a file for its
+ * licence has it in the first comments of its sources.
+ */
 const INCLUDED = {
+  '@bufbuild/protobuf': ['dist/esm/wire/binary-encoding.js', 'dist/esm/wire/varint.js'],
   '@platformatic/kafka': 'LICENSE',
   '@platformatic/dynamic-buffer': 'LICENSE',
   '@platformatic/wasm-utils': 'LICENSE',
@@ -150,7 +154,7 @@ const [{ output: commonJs }] = await Promise.all([
 ])
 for (const file of commonJs) if (file.type === 'chunk' && file.isEntry) writeWrapper(file)
 writeTypes()
-const licences = Object.entries(INCLUDED).map(([name, file]) => `# ${name}\n\n${read(`node_modules/${name}/${file}`)}`)
+const licences = Object.entries(INCLUDED).map(([name, file]) => `# ${name}\n\n${licenceOf(name, file)}`)
 write('bundle/licenses.md', licences.join('\n'))
 // npx makes this file executable only once. A build after that creates it anew, without the permission.
 chmodSync(join(root, 'bundle/cli/main.js'), 0o755)
@@ -237,6 +241,22 @@ function writeTypes() {
     write(`bundle/types/${flat(module)}.d.cts`, linked('cjs'))
     if (isDual(module)) write(`bundle/types/${flat(module)}.d.ts`, linked('js'))
   }
+}
+
+/**
+ * @param {string} name
+ * @param {string | string[]} files
+ */
+function licenceOf(name, files) {
+  const textOf = (/** @type {string} */ file) => read(`node_modules/${name}/${file}`)
+  if (typeof files === 'string') return textOf(files)
+  return files
+    .map((file) =>
+      textOf(file)
+        .replace(/^(?!\/\/).*/ms, '')
+        .replaceAll(/^\/\/ ?/gm, ''),
+    )
+    .join('\n')
 }
 
 /** @param {string} path */
