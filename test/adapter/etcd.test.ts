@@ -221,6 +221,13 @@ describe.skipIf(!hasEtcd)('failures of etcd (these tests are skipped without etc
     expect(next.token).toBeGreaterThan(lock.token)
   })
 
+  test('a lock and a lease of etcd are lost right after a long pause, before any timer has run', async () => {
+    const troupe = await connect((await start()).address)
+    const [lock, lease] = [await troupe.lock('nightly', { ttl: 2000 }), await troupe.lease({ ttl: 2000 })]
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2000)
+    expect([lock.signal.reason, lease.signal.reason]).toMatchObject([{ code: 'LEASE_LOST' }, { code: 'LEASE_LOST' }])
+  })
+
   test('a watch whose connection to etcd has fallen silent continues over another connection, and misses no change', async () => {
     const server = await start()
     const line = await WeakLine.to(server.address)

@@ -44,8 +44,13 @@ export class EtcdLease {
     this.#held = new HeldLease(performance, { ttl, margin: ttl / CHECKS, sentAt: from, onEnd: stop })
   }
 
-  /** Aborts with `LEASE_LOST` before the lease can have ended at the server. */
+  /**
+   * Aborts with `LEASE_LOST` before the lease can have ended at the server. Compares the clock, because no timer has
+   * fired yet after a pause of the process.
+   */
   get lost(): AbortSignal {
+    if (!this.#held.isEnded && this.#held.hasRunOut(performance.now()))
+      void this.lose('could not be renewed within its `ttl`')
     return this.#held.signal
   }
 
@@ -64,8 +69,7 @@ export class EtcdLease {
   #check(): void {
     const now = performance.now()
     const { renewedAt, ttl } = this.#held
-    if (this.#held.hasRunOut(now)) void this.lose('could not be renewed within its `ttl`')
-    else if (now - renewedAt >= 2 * (ttl / CHECKS) && !this.#isRenewing) void this.#renew(now)
+    if (!this.lost.aborted && now - renewedAt >= 2 * (ttl / CHECKS) && !this.#isRenewing) void this.#renew(now)
   }
 
   async #renew(sentAt: Millis): Promise<void> {
@@ -101,7 +105,9 @@ export class EtcdLeases implements Leases {
     const lease = await this.#client.calls.run(options, (signal) => this.grant(options.ttl, 0, signal))
     let isOver = false
     return {
-      lost: lease.lost,
+      get lost() {
+        return lease.lost
+      },
       set: (map, key, value, call) =>
         this.#client.calls.run(call, async (signal) => {
           lease.lost.throwIfAborted()

@@ -178,7 +178,14 @@ export class EtcdLocks implements Locks, Elections {
         void lease.end().catch(() => {})
       }
     }
-    return { name, token, lost: lease.lost, release }
+    return {
+      name,
+      token,
+      get lost() {
+        return lease.lost
+      },
+      release,
+    }
   }
 
   async #release(names: LockNames, token: bigint, to: Uint8Array | undefined, signal: AbortSignal): Promise<void> {
