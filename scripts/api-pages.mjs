@@ -27,7 +27,7 @@ const SUBJECTS = [
   {
     name: 'maps',
     about: 'Replicated maps, schemas and transactions.',
-    modules: /^(api\/data|api\/message\/transaction|contract\/facet\/(map|expiry|atomics))/,
+    modules: /^(api\/data|api\/transaction|contract\/facet\/(map|expiry|atomics))/,
   },
   {
     name: 'eventual-maps',
