@@ -125,8 +125,8 @@ export async function progress(delivered: Delivery, value: Uint8Array, options: 
 }
 
 /**
- * Gives a message back to the queue for `pauseMs` without counting the attempt. Resolves with false if the driver, or a
- * cluster that is being upgraded, does not support this.
+ * Gives a message back to the queue for `pauseMs` without counting the attempt. Resolves with false if the driver does
+ * not support this.
  */
 export async function postpone(
   parts: MessageParts,
@@ -135,12 +135,8 @@ export async function postpone(
   record: Uint8Array,
 ): Promise<boolean> {
   if (delivered.postpone === undefined) return false
-  try {
-    await settleReliably(parts, delivered, async () => delivered.postpone?.(pauseMs, record, {}))
-    return true
-  } catch (error) {
-    return !isTroupeError(error, 'UNSUPPORTED')
-  }
+  await settleReliably(parts, delivered, async () => delivered.postpone?.(pauseMs, record, {})).catch(() => undefined)
+  return true
 }
 
 /** Gives a message back without counting the attempt, and holds its key or its queue. */

@@ -288,7 +288,7 @@ export function shardProblems(status: ClusterStatus): readonly WriteProblem[] {
   ]
 }
 
-/** The roles say who should vote. They decide only if the status of an earlier version does not name the voters. */
+/** The roles say who should vote. They decide only if the status does not name the voters. */
 function votersOf({ voters, replicas }: GroupStatus, members: ClusterStatus['members']): readonly string[] {
   return voters ?? replicas.filter((name) => !members.some(({ node, role }) => node === name && role === 'standby'))
 }

@@ -97,7 +97,7 @@ export type Snapshot = ReadonlyMap<string, Read>
 
 const ANYWHERE: Place = { map: '', key: '' }
 /** After these errors of `transactions.read`, single reads and a commit can still succeed. */
-const NO_SNAPSHOT = ['VERSION_SKEW', 'UNSUPPORTED', 'TOO_LARGE', 'CONFLICT'] as const
+const NO_SNAPSHOT = ['UNSUPPORTED', 'TOO_LARGE', 'CONFLICT'] as const
 
 /** The methods of `Transaction` are bound, because functions destructure their argument. */
 export class TransactionRun implements Transaction {

@@ -140,14 +140,13 @@ export interface Delivery {
   release(options: CallOptions): Promise<void>
   /**
    * Delivers the message again after `delay` milliseconds, and does not count the attempt. Workers use this when this
-   * process cannot read the message but another may, and when a handler emitted to a full queue. Rejects with
-   * `UNSUPPORTED` until all nodes can do this.
+   * process cannot read the message but another may, and when a handler emitted to a full queue.
    */
   postpone?(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void>
   /**
    * Like `postpone` without a delay, but for `duration` no consumer gets a message of the key. With the scope `'all'`,
-   * or if the message has no key, that applies to the whole queue. A hold never shortens an earlier one. Rejects with
-   * `UNSUPPORTED` until all nodes can do this. An engine may omit this method.
+   * or if the message has no key, that applies to the whole queue. A hold never shortens an earlier one. An engine
+   * may omit this method.
    */
   hold?(duration: Millis, scope: 'key' | 'all', error: Uint8Array, options: CallOptions): Promise<void>
   /** Makes the lease end this many milliseconds from now. */

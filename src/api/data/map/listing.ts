@@ -112,12 +112,12 @@ function ofKind(kind: NamedMap['kind'], maps: readonly MapSize[]): readonly Name
   return maps.map((map) => ({ ...map, kind }))
 }
 
-/** The driver, or the version of the cluster, may not support maps of this kind. */
+/** The driver may not support maps of this kind. */
 async function ifSupported(list: () => Promise<readonly MapSize[]>): Promise<readonly MapSize[]> {
   try {
     return await list()
   } catch (error) {
-    if (isTroupeError(error, 'UNSUPPORTED', 'VERSION_SKEW')) return []
+    if (isTroupeError(error, 'UNSUPPORTED')) return []
     throw error
   }
 }

@@ -2,7 +2,7 @@
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { hashText } from '../../../base/binary/hash.ts'
-import { ignoreConflict, isTroupeError } from '../../../base/error.ts'
+import { ignoreConflict } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
@@ -159,8 +159,6 @@ class Computation {
     try {
       // Another program may have stored the value, and released its claim, since the guard was set.
       const found = await this.#read()
-      // The members of a new cluster may have agreed on guards only now.
-      if (this.guard === UNGUARDED && (await guardOf(this.#ports, this.#call)) !== UNGUARDED) return found
       if (found !== undefined || this.callers === 0) return found
       const made = await this.#call.compute().catch((error: unknown) => new Failure(error))
       return made instanceof Failure ? made : await this.#store(made)
@@ -266,12 +264,7 @@ async function guardOf(ports: RememberPorts, call: Recall<unknown>): Promise<Rev
   const { expiry } = ports.driver
   if (expiry.guard === undefined) return UNGUARDED
   const ttl = Math.min(LONGEST_MS, optionsOf(ports, call, GUARD_MS).timeout)
-  try {
-    return await expiry.guard(call.map, call.key, ttl, optionsOf(ports, call))
-  } catch (error) {
-    if (isTroupeError(error, 'UNSUPPORTED')) return UNGUARDED
-    throw error
-  }
+  return expiry.guard(call.map, call.key, ttl, optionsOf(ports, call))
 }
 
 /** Shared work may outlast the call that has begun it. */

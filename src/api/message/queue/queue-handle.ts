@@ -577,16 +577,9 @@ function checkMessageName(name: MessageName): void {
   throw badArgument('id', 'the `id` that `send` resolved with, or `{ deduplicate: … }` with your own id', name)
 }
 
-/**
- * Asks for all queues at once, or for one after the other if the engine, or a node of an older version, cannot tell all
- * at once.
- */
+/** Asks for all queues at once, or for one after the other if the engine cannot tell all at once. */
 export async function allQueueStats(admin: QueueAdmin, options: CallOptions): Promise<readonly NamedQueueStats[]> {
-  try {
-    if (admin.overview !== undefined) return await admin.overview(options)
-  } catch (error) {
-    if (!isTroupeError(error, 'UNSUPPORTED')) throw error
-  }
+  if (admin.overview !== undefined) return admin.overview(options)
   const found: NamedQueueStats[] = []
   for (const { name } of await admin.queues(options)) found.push({ name, ...(await admin.stats(name, options)) })
   return found

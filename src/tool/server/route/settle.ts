@@ -22,7 +22,6 @@ import { tracedPlan } from './sent.ts'
 const CONSUME = { right: 'consume', kind: 'queue', name: 'queue' } as const
 const OUTCOMES = ['acknowledge', 'retry', 'reject', 'release', 'extend'] as const
 const RESULT_AND_CHANGES = ['result', 'retention', 'set', 'delete', 'send', 'publish'] as const
-const DURATIONS = ['delay', 'lease', 'retention', 'ttl', 'retry', 'first', 'most', 'window', 'maxDelay']
 const ERROR_MEMBERS: ReadonlySet<string> = new Set(['name', 'message', 'code', 'stack'])
 /** A settlement may have to travel to another server, in a message of at most 1 MiB. */
 const SETTLEMENT_LIMIT_BYTES = 1_000_000
@@ -89,7 +88,7 @@ export const SETTLE_ROUTES: Routes = {
 
 function readSettlement(json: unknown): Read {
   const body = readMembers(json)
-  const { set, delete: deleted, send, publish, retention, ...rest } = inMillis(body)
+  const { set, delete: deleted, send, publish, retention, lease: given, ...rest } = body
   checkChoice('outcome', body.outcome, OUTCOMES)
   nodeOf(body.receipt)
   checkError(body.error ?? '')
@@ -97,20 +96,10 @@ function readSettlement(json: unknown): Read {
   checkOutcome(body, 'extend', ['progress'])
   if (retention !== undefined && body.result === undefined)
     throw invalidArgument('`retention` says how long a result is kept: add `result`, or leave `retention` out')
-  const settlement = { ...rest, ...defined({ keep: retention }) } as Settlement
+  const lease = typeof given === 'string' ? checkedDuration('lease', given) : given
+  const settlement = { ...rest, ...defined({ lease, keep: retention }) }
   const lists = defined({ set, delete: deleted, send, publish })
   return { settlement, plan: Object.keys(lists).length === 0 ? undefined : readPlan(lists) }
-}
-
-/** Converts the texts of durations: the server that holds the message may have a version that takes only numbers. */
-function inMillis<Part>(part: Part): Part {
-  if (typeof part !== 'object' || part === null || Array.isArray(part)) return part
-  const converted = Object.entries(part).map(([name, given]: [string, unknown]) => {
-    const isText = typeof given === 'string' && DURATIONS.includes(name) && (name !== 'ttl' || given !== 'never')
-    if (isText) return [name, checkedDuration(name, given)]
-    return [name, name === 'retry' || name === 'deduplicate' ? inMillis(given) : given]
-  })
-  return Object.fromEntries(converted)
 }
 
 function checkError(error: NonNullable<SettleBody['error']>): void {
@@ -152,15 +141,12 @@ function settler(services: Services, { query, header, options, may }: SettleCall
   let topics: ReturnType<typeof troupe.cluster.topics> | undefined
   const lister = { cluster: { topics: () => (topics ??= troupe.cluster.topics(options)) } }
   return async ({ settlement, plan }) => {
-    const { receipt, result, progress, error } = settlement
-    if ([plan, result, progress].every((part) => part === undefined) && typeof (error ?? '') === 'string')
-      return nodes.askNode(nodeOf(receipt), 'settle', { ...settlement, place })
     const changes = plan && {
-      plan: tracedPlan({ ...plan, set: plan.set.map(inMillis), send: plan.send.map(inMillis) }, header),
+      plan: tracedPlan(plan, header),
       datasets: await findDatasets(lister, plan, findMap, options),
     }
     const whole = { ...settlement, ...defined({ changes }), place }
     CODEC.encode(whole, SETTLEMENT_LIMIT_BYTES)
-    return nodes.askNode(nodeOf(receipt), 'commit', whole, COMMIT_MS)
+    return nodes.askNode(nodeOf(settlement.receipt), 'settle', whole, COMMIT_MS)
   }
 }

@@ -1,6 +1,7 @@
 /** Keeps the messages, locks and places in consumer groups that clients of the HTTP API hold, each until a time. */
 
 import { badArgument } from '../../../base/argument.ts'
+import type { Duration } from '../../../base/duration.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
@@ -10,11 +11,10 @@ import type { Datasets } from './transaction.ts'
 import type { Plan } from './transaction-plan.ts'
 
 /** A checked settlement. */
-export interface Settlement extends Omit<SettleBody, keyof Plan | 'delay' | 'lease' | 'retention'> {
-  readonly delay?: Millis
+export interface Settlement extends Omit<SettleBody, keyof Plan | 'lease' | 'retention'> {
   readonly lease?: Millis
-  /** The `retention`, under the name that servers of all versions know. */
-  readonly keep?: Millis
+  /** The `retention`, under the name that servers of version 0.5.0 know. */
+  readonly keep?: Duration
   /** The changes that take effect with an acknowledgement. */
   readonly changes?: { readonly plan: Plan; readonly datasets: Datasets }
 }

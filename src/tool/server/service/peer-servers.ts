@@ -30,7 +30,7 @@ export interface Questions extends MemberQuestions {
   readonly settle: { readonly input: Settling; readonly answer: number }
   readonly tasks: { readonly input: TaskPlace; readonly answer: readonly TaskItem[] }
   readonly stopTask: { readonly input: TaskPlace & { readonly id: string }; readonly answer: boolean }
-  /** Like `settle`, for the members that a server of version 0.2.0 would ignore, such as `result`. */
+  /** The same as `settle`. Only servers of version 0.5.0 ask it. */
   readonly commit: { readonly input: Settling; readonly answer: number }
   readonly traces: { readonly input: TraceFilter; readonly answer: readonly TraceSummary[] }
   readonly trace: { readonly input: TraceQuestion; readonly answer: TracePage }

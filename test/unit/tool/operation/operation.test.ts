@@ -4,7 +4,6 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
 import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
-import { PeerServers } from '../../../../src/tool/server/service/peer-servers.ts'
 import { FakeTerminal } from '../cli/fake-terminal.ts'
 import { TestApi } from '../server/api.ts'
 
@@ -61,9 +60,8 @@ test('a settlement keeps its result for its `retention`, and must have no unknow
   expect(await api.get('GET /api/result', `${JOBS}&id=${id}`)).toMatchObject({ result: 7 })
 })
 
-test('a server forwards the durations of a settlement as numbers, which older servers need', async () => {
-  const askNode = vi.spyOn(PeerServers.prototype, 'askNode')
-  const changes = (hour: unknown) => ({
+test('a settlement takes durations as texts, and its receipt outlasts a wrong one', async () => {
+  const changes = (hour: string) => ({
     set: [hour, 'never'].map((ttl, at) => ({ map: 'm', key: `${at}s`, value: { ttl: '1h' }, ttl })),
     send: [
       { queue: 'jobs', value: 1, ttl: hour, retry: hour, deduplicate: '1h', headers: { delay: '1h' } },
@@ -77,9 +75,14 @@ test('a server forwards the durations of a settlement as numbers, which older se
     ],
   })
   const { receipt } = await received()
-  await api.get('POST /api/settle', JOBS, { receipt, outcome: 'acknowledge', ...changes('1h') })
-  expect(askNode.mock.lastCall?.[2]).toMatchObject({ changes: { plan: changes(3_600_000) } })
-  askNode.mockRestore()
+  const settle = (body: object) => api.get('POST /api/settle', JOBS, { receipt, ...body })
+  await expect(settle({ outcome: 'extend', lease: 'soon' })).rejects.toThrow(/`lease`.*soon/)
+  await expect(settle({ outcome: 'retry', delay: 'soon' })).rejects.toThrow(/`delay`.*soon/)
+  await expect(settle({ outcome: 'acknowledge', result: 7, retention: 'soon' })).rejects.toThrow(/`retention`.*soon/)
+  await expect(settle({ outcome: 'acknowledge', ...changes('soon') })).rejects.toThrow(/`ttl`.*soon/)
+  await settle({ outcome: 'extend', lease: '1h' })
+  await settle({ outcome: 'acknowledge', ...changes('1h') })
+  expect(await api.get('GET /api/queue', JOBS)).toMatchObject({ waiting: 1, delayed: 1, leased: 0 })
 })
 
 test.each(['topic publish orders -', 'import topic orders'])(
