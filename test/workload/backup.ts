@@ -38,8 +38,6 @@ const TOKENS = 8
 const PAUSE_MS: Millis = 150
 /** How long the auditor waits until all nodes have the changes of eventually consistent maps. */
 const SPREAD_MS: Millis = 20_000
-/** Calls fail with these errors until the nodes of a new cluster have agreed on a command level. */
-const NOT_AGREED = ['UNSUPPORTED', 'VERSION_SKEW'] as const
 
 interface Log {
   readonly working: Set<string>
@@ -83,7 +81,7 @@ export function backupWorkload({ random, scenario }: WorkloadPorts): Workload {
   const chosen = random.below(1000)
   const plan = { working: log.working, pauseMs: PAUSE_MS }
   const changing = ({ name }: ProgramContext, number: number, troupe: Troupe): Promise<unknown> =>
-    attempt(change(troupe, log, { name, number }), ...NOT_AGREED)
+    attempt(change(troupe, log, { name, number }))
   return {
     programs: [
       auditorOf(log),
@@ -146,7 +144,7 @@ function passer({ working }: Log): Program {
 function auditorOf(log: Log): Program {
   const observe = async (_: Troupe, context: ProgramContext): Promise<void> => {
     await context.sleep(context.random.below(3000))
-    await attempt(save(context, log, undefined), ...NOT_AGREED)
+    await attempt(save(context, log, undefined))
   }
   const audit = async (troupe: Troupe, context: ProgramContext): Promise<void> => {
     await context.sleep(SPREAD_MS)
@@ -154,7 +152,7 @@ function auditorOf(log: Log): Program {
       log.lastMarks = await readMarks(troupe)
       await save(context, log, await readLeaderless(troupe))
     }
-    while ((await attempt(saveAll(), ...NOT_AGREED)).outcome !== 'ok') await context.sleep(PAUSE_MS)
+    while ((await attempt(saveAll())).outcome !== 'ok') await context.sleep(PAUSE_MS)
   }
   return auditor(log, audit, observe)
 }

@@ -12,7 +12,7 @@ import { pick } from '../../src/base/random.ts'
 import type { Millis } from '../../src/base/time.ts'
 import type { ProgramContext } from '../../src/testing/simulation/cluster/program.ts'
 import { checkSerializable, type Transacted } from './check/serializability.ts'
-import { defineStrongMaps, Mover, NOT_AGREED, OWNERS } from './strong-maps.ts'
+import { defineStrongMaps, Mover, OWNERS } from './strong-maps.ts'
 import { attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 /** A booking, or with the number 0 a note. */
@@ -69,7 +69,6 @@ export function bookingsWorkload({ cluster, random, coverage }: WorkloadPorts): 
       ...Array.from({ length: CLERKS }, (_, at) => producer(`clerk-${at}`, { working, pauseMs, make })),
       producer('operator', { working, pauseMs: MOVE_EVERY_MS, make: move }),
     ],
-    // A new cluster agrees on the level of its commands only once all nodes are there.
     needsAll: true,
     isDone: () => log.isAudited,
     judge: () => [...runs.flatMap(({ outcome, torn }) => (outcome === 'ok' ? torn : [])), ...checkSerializable(runs)],
@@ -160,7 +159,7 @@ class Clerk {
   }
 
   async #end(call: Promise<unknown>): Promise<boolean> {
-    const { outcome } = await attempt(call, ...NOT_AGREED)
+    const { outcome } = await attempt(call)
     if (outcome !== 'unknown') this.#settle(outcome)
     return outcome === 'ok'
   }

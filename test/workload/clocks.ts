@@ -12,7 +12,7 @@ import type { Program, ProgramContext } from '../../src/testing/simulation/clust
 import { EPOCH } from '../../src/testing/simulation/world/event-queue.ts'
 import type { Scenario } from '../../src/testing/simulation/world/scenario.ts'
 import { checkClocks, type Deadline } from './check/clocks.ts'
-import { defineStrongMaps, NOT_AGREED, OWNERS } from './strong-maps.ts'
+import { defineStrongMaps, OWNERS } from './strong-maps.ts'
 import { attempt, auditor, lagOf, mayLoseTime, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const DAY_MS: Millis = 86_400_000
@@ -102,7 +102,7 @@ class DeadlineLog {
       pick(random, DURATIONS_MS),
     ]
     const deadline = this.#add(`the end of ${map.name}:${key}`, now() + ttl)
-    if ((await attempt(troupe.map(map).set(key, 1, { ttl, ...CALL }), ...NOT_AGREED)).outcome !== 'ok') return
+    if ((await attempt(troupe.map(map).set(key, 1, { ttl, ...CALL }))).outcome !== 'ok') return
     // Nobody knows how long the stop after a wrong founding has lasted.
     deadline.latest = now() < CORRECTED_MS ? Number.POSITIVE_INFINITY : now() + ttl
     this.#keys.set(deadline, (reader) => reader.map(map).get(key, CALL))
@@ -111,7 +111,7 @@ class DeadlineLog {
   async look(troupe: Troupe, { now }: ProgramContext): Promise<void> {
     const begun = now()
     const looks = Array.from(this.#keys, async ([deadline, read]) => {
-      const found = await attempt(read(troupe), ...NOT_AGREED)
+      const found = await attempt(read(troupe))
       if (found.outcome !== 'ok') return
       if (found.value !== undefined) deadline.pendingAt = Math.max(deadline.pendingAt, begun)
       else if (this.#keys.delete(deadline)) deadline.passedBy = now()

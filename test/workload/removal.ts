@@ -46,7 +46,7 @@ export function removalWorkload(_ports: WorkloadPorts): Workload {
       pauseMs,
       make: (context, _number, troupe) => act(troupe, context, log),
     })
-    return { name, run: (troupe, context) => agreed(troupe, context).then(() => program.run(troupe, context)) }
+    return { name, run: (troupe, context) => served(troupe, context).then(() => program.run(troupe, context)) }
   }
   return {
     programs: [
@@ -57,7 +57,6 @@ export function removalWorkload(_ports: WorkloadPorts): Workload {
       repeating('sender', 600, send),
       repeating('reader', 1000, read),
     ],
-    // A new cluster agrees on the level of its commands only once all nodes are there.
     needsAll: true,
     isDone: () => log.isAudited,
     judge: () => [...log.broken, ...unreported(log)],
@@ -65,10 +64,10 @@ export function removalWorkload(_ports: WorkloadPorts): Workload {
   }
 }
 
-/** Waits until the cluster has left the first level, at which it keeps no trace of removals. */
-async function agreed(troupe: Troupe, { sleep, closing }: ProgramContext): Promise<void> {
+/** Waits until the cluster serves. */
+async function served(troupe: Troupe, { sleep, closing }: ProgramContext): Promise<void> {
   const ask = (): Promise<unknown> => troupe.transaction('probe', 'key', ({ get }) => get(probe, 'key'), CALL)
-  while (!closing.aborted && (await attempt(ask(), 'VERSION_SKEW')).outcome !== 'ok') await sleep(200)
+  while (!closing.aborted && (await attempt(ask())).outcome !== 'ok') await sleep(200)
 }
 
 async function work(troupe: Troupe, { random, sleep, closing }: ProgramContext, log: RemovalLog): Promise<void> {

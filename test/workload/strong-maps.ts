@@ -8,8 +8,6 @@ import { attempt } from './workload.ts'
 
 /** Each key begins with an owner and a slash. The owner is the key's tenant, and its range. */
 export const OWNERS = ['ann', 'bob', 'eve'] as const
-/** Calls fail with these errors until the nodes of a new cluster have agreed on a command level. */
-export const NOT_AGREED = ['UNSUPPORTED', 'VERSION_SKEW'] as const
 
 const CALL = { timeout: 5000 }
 /** The keys of this owner move. Each further shard would add a group with replicas, which the simulation has to run. */
@@ -61,4 +59,4 @@ export class Mover {
 }
 
 /** An earlier move may have failed or be under way, and a node may be down. */
-const REFUSALS: readonly string[] = ['CONFLICT', 'NOT_FOUND', ...NOT_AGREED]
+const REFUSALS: readonly string[] = ['CONFLICT', 'NOT_FOUND']

@@ -17,9 +17,6 @@ const OWNERS = ['ann', 'bob'] as const
 const ACCOUNTS = ['cash', 'bank', 'shares'].map((name) => defineMap<number>(name, { placement: 'money' }))
 const counts = defineMap<number>('transfers', { placement: 'money' })
 
-/** The error of a transaction that reads before all nodes of a new cluster have agreed on the level of its commands. */
-const NOT_AGREED = 'VERSION_SKEW'
-
 type Owner = (typeof OWNERS)[number]
 
 /** How many transfers of an owner have succeeded, and how many have an unknown outcome. */
@@ -42,18 +39,16 @@ export function transferWorkload(_ports: WorkloadPorts): Workload {
   const plan = { working: log.working, pauseMs: PAUSE_MS }
   const moving = (context: ProgramContext, _number: number, troupe: Troupe): Promise<void> => move(troupe, context, log)
   const reading = (context: ProgramContext, _number: number, troupe: Troupe): Promise<unknown> =>
-    attempt(read(troupe, ownerOf(context), log), NOT_AGREED)
+    attempt(read(troupe, ownerOf(context), log))
   return {
     programs: [
       auditor(log, async (troupe, { sleep }) => {
-        for (const owner of OWNERS)
-          while ((await attempt(read(troupe, owner, log), NOT_AGREED)).outcome !== 'ok') await sleep(200)
+        for (const owner of OWNERS) while ((await attempt(read(troupe, owner, log))).outcome !== 'ok') await sleep(200)
         judgeCounts(log)
       }),
       ...[0, 1, 2].map((at) => producer(`mover-${at}`, { ...plan, make: moving })),
       ...[0, 1].map((at) => producer(`reader-${at}`, { ...plan, make: reading })),
     ],
-    // A new cluster agrees on the level of its commands only once all nodes are there.
     needsAll: true,
     isDone: () => log.isAudited,
     judge: () => log.broken,
@@ -79,7 +74,7 @@ async function move(troupe: Troupe, context: ProgramContext, { tallies }: Transf
   }
   // A program that is killed meanwhile never learns the outcome.
   tallies[owner].unknown++
-  const { outcome } = await attempt(troupe.transaction('money', owner, transfer, { timeout: CALL_MS }), NOT_AGREED)
+  const { outcome } = await attempt(troupe.transaction('money', owner, transfer, { timeout: CALL_MS }))
   if (outcome !== 'unknown') tallies[owner].unknown--
   if (outcome === 'ok') tallies[owner].ok++
 }

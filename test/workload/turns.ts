@@ -15,7 +15,6 @@ import { pick } from '../../src/base/random.ts'
 import type { Millis } from '../../src/base/time.ts'
 import type { Program, ProgramContext } from '../../src/testing/simulation/cluster/program.ts'
 import { checkTurns, type Line, MOST_RUNS, type Note, type NotedCall } from './check/turns.ts'
-import { NOT_AGREED } from './strong-maps.ts'
 import { attempt, auditor, type Workload, type WorkloadPorts } from './workload.ts'
 
 const HASHED = defineMap<number>('turns-hash')
@@ -55,7 +54,6 @@ export function turnsWorkload({ scenario, random }: WorkloadPorts): Workload {
       ...Array.from({ length: RIVALS }, (_, at) => rival(`rival-${at}`, { pauseMs, isSlow: at === 0 }, log)),
       { name: 'counter', run: (troupe, context) => count(troupe, context, log) },
     ],
-    // A new cluster agrees on the level of its commands only once all nodes are there.
     needsAll: true,
     isDone: () => log.isAudited,
     judge: () => checkTurns(log.calls, log.lines),
@@ -67,7 +65,7 @@ export function turnsWorkload({ scenario, random }: WorkloadPorts): Workload {
 
 async function count(troupe: Troupe, { closing, random, sleep }: ProgramContext, { working }: Log): Promise<void> {
   while (!closing.aborted || working.size > 0) {
-    await attempt(troupe.map(pick(random, [HASHED, RANGED])).increment('n', 1, CALL), ...NOT_AGREED)
+    await attempt(troupe.map(pick(random, [HASHED, RANGED])).increment('n', 1, CALL))
     await sleep(random.next() * 2 * INCREMENT_EVERY_MS)
   }
 }
@@ -81,9 +79,9 @@ function rival(name: string, plan: { readonly pauseMs: Millis; readonly isSlow: 
       const workMs = plan.isSlow ? SLOW_MS : 0
       const done = new AbortController()
       log.working.add(name)
-      // Messages keep their order once this program knows that the nodes have agreed on their level.
+      // The calls begin once the cluster serves.
       const probe = (): Promise<unknown> => troupe.map(HASHED).increment(name, 1, CALL)
-      while ((await attempt(probe(), ...NOT_AGREED)).outcome !== 'ok') await sleep(200)
+      while ((await attempt(probe())).outcome !== 'ok') await sleep(200)
       const worker = troupe.queue(TASKS).work((_, handler) => caller.handle(handler), { signal: done.signal })
       while (!closing.aborted) {
         await caller.act(workMs)
@@ -194,7 +192,7 @@ class Caller {
   }
 
   async #end(call: NotedCall, calling: Promise<unknown>): Promise<void> {
-    const result = await attempt(calling, 'ABORTED', 'FENCED', 'LEASE_LOST', ...NOT_AGREED)
+    const result = await attempt(calling, 'ABORTED', 'FENCED', 'LEASE_LOST')
     if (result.outcome === 'ok') call.ended = this.#context.now()
     else call.code = result.code
   }

@@ -11,7 +11,7 @@ import { BackupEncoder, TITLE } from '../../../src/native/client/backup/format.t
 import type { Program, ProgramContext } from '../../../src/testing/simulation/cluster/program.ts'
 import { PROGRAM_FAULTS, type Scenario } from '../../../src/testing/simulation/world/scenario.ts'
 import { type AccountEvent, checkAccounts } from '../check/accounts.ts'
-import { Mover, NOT_AGREED, OWNERS } from '../strong-maps.ts'
+import { Mover, OWNERS } from '../strong-maps.ts'
 import {
   attempt,
   auditor,
@@ -67,7 +67,6 @@ export function accountsWorkload({ cluster, scenario, random, coverage }: Worklo
       producer('operator', { working, pauseMs: MOVE_EVERY_MS, make: move }),
       producer('archivist', { working, pauseMs: BACKUP_EVERY_MS, make: (context) => save(context, log) }),
     ],
-    // A new cluster agrees on the level of its commands only once all nodes are there.
     needsAll: true,
     isDone: () => log.isAudited,
     judge: () => [...log.broken, ...checkAccounts(log.events)],
@@ -151,7 +150,7 @@ async function audit(troupe: Troupe, context: ProgramContext, log: Log): Promise
 /** Whether each shard accepts a write of a key that no transaction uses. */
 async function isServed(troupe: Troupe): Promise<boolean> {
   const keys = OWNERS.flatMap((owner) => ['a', 'b', 'c', 'd', 'e'].map((name) => `${owner}/${name}`))
-  const writes = MAPS.map((map) => attempt(troupe.map(map).deleteMany(keys, { timeout: CALL_MS }), ...NOT_AGREED))
+  const writes = MAPS.map((map) => attempt(troupe.map(map).deleteMany(keys, { timeout: CALL_MS })))
   return (await Promise.all(writes)).every(({ outcome }) => outcome === 'ok')
 }
 
@@ -175,7 +174,7 @@ async function save({ driver, random, sleep }: ProgramContext, { events, backups
   const read = async (): Promise<void> => {
     for await (const block of driver.backups.blocks({ timeout: CALL_MS })) bytes.push(encoder.encode(block))
   }
-  if ((await attempt(read(), ...NOT_AGREED)).outcome !== 'ok') return
+  if ((await attempt(read())).outcome !== 'ok') return
   const judge = async (troupe: Troupe): Promise<readonly string[]> => {
     const { ids, broken } = await auditBooks(troupe)
     const saved = new Set(ids)

@@ -6,7 +6,6 @@ import type { Transaction } from '../../../src/api/transaction/run.ts'
 import { pick, type Random } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/time.ts'
 import type { AccountEvent, Begun } from '../check/accounts.ts'
-import { NOT_AGREED } from '../strong-maps.ts'
 import { attempt } from '../workload.ts'
 import { type Account, accountsOf, EMPTY, JOURNAL, notesOf, ORDERS, type Place } from './books.ts'
 
@@ -183,7 +182,7 @@ class TellerCall {
   }
 
   async end(call: Promise<unknown>, ...codes: readonly string[]): Promise<boolean> {
-    const { outcome } = await attempt(call, ...NOT_AGREED, ...codes)
+    const { outcome } = await attempt(call, ...codes)
     if (outcome !== 'unknown') this.#settle(outcome)
     return outcome === 'ok'
   }

@@ -6,7 +6,7 @@ import { pick } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/time.ts'
 import type { ProgramContext } from '../../../src/testing/simulation/cluster/program.ts'
 import type { AtomicCall, AtomicPromises, Count, Recall, Refresh, Swap, Take } from '../check/atomics.ts'
-import { defineStrongMaps, NOT_AGREED, OWNERS, type StrongMaps } from '../strong-maps.ts'
+import { defineStrongMaps, OWNERS, type StrongMaps } from '../strong-maps.ts'
 import { attempt } from '../workload.ts'
 
 export const VALUES: StrongMaps<unknown> = defineStrongMaps('values')
@@ -156,7 +156,7 @@ export class AtomicCalls {
     fieldsOf: (answer: Answer) => Partial<Call>,
   ): Promise<boolean> {
     this.#history.push(call)
-    const end = await attempt(answer, ...NOT_AGREED)
+    const end = await attempt(answer)
     call.outcome = end.outcome
     if (end.outcome === 'ok') Object.assign(call, fieldsOf(end.value), { ended: this.#context.now() })
     return end.outcome === 'ok'

@@ -8,7 +8,7 @@ import type { Millis } from '../../../src/base/time.ts'
 import { Violation } from '../../../src/testing/simulation/check/ledger.ts'
 import type { Program, ProgramContext } from '../../../src/testing/simulation/cluster/program.ts'
 import type { Life, Sighting, Timed, Watched } from '../check/expiry.ts'
-import { defineStrongMaps, NOT_AGREED, OWNERS, type StrongMaps } from '../strong-maps.ts'
+import { defineStrongMaps, OWNERS, type StrongMaps } from '../strong-maps.ts'
 import { attempt } from '../workload.ts'
 
 export const SESSIONS: StrongMaps<number> = defineStrongMaps('sessions')
@@ -86,7 +86,7 @@ export class ExpiringKeys {
         : troupe.transaction(({ set }) => {
             for (const { map, key } of both) set(map, key, 1, { ttl })
           }, CALL)
-    if ((await attempt<unknown>(call, ...NOT_AGREED)).outcome === 'ok') write.ended = now()
+    if ((await attempt<unknown>(call)).outcome === 'ok') write.ended = now()
   }
 
   /** Looks at a key that expires about now, or gives it a longer life. */
@@ -128,7 +128,7 @@ export class ExpiringKeys {
         for await (const { type, key } of troupe.map(map).watch({ signal }))
           watch.changes.push({ type, key: `${map.name}:${key}`, at: now() })
       } catch (error) {
-        if (!signal.aborted && !isTroupeError(error, 'COMPACTED', ...NOT_AGREED)) throw error
+        if (!signal.aborted && !isTroupeError(error, 'COMPACTED')) throw error
         await sleep(100)
       }
     }
@@ -156,7 +156,7 @@ export class ExpiringKeys {
 /** Records what a call that has just begun finds. Resolves with undefined if the call fails. */
 async function sight(life: Life, by: string, now: () => Millis, call: Promise<Found>): Promise<Sighting | undefined> {
   const begun = now()
-  const found = await attempt(call, ...NOT_AGREED)
+  const found = await attempt(call)
   if (found.outcome !== 'ok') return undefined
   const sighting = { by, begun, ended: now(), isPresent: found.value !== undefined, ...found.value }
   life.sightings.push(sighting)

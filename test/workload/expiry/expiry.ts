@@ -64,7 +64,6 @@ export function expiryWorkload({ cluster, scenario, random, coverage }: Workload
       ...repeating('counter', 3, 100, count),
       ...repeating('operator', 1, MOVE_EVERY_MS, move),
     ],
-    // A new cluster agrees on the level of its commands only once all nodes are there.
     needsAll: true,
     isDone: () => log.isAudited,
     judge,

@@ -4,16 +4,8 @@ import type { Millis } from '../../../src/base/time.ts'
 import type { ProgramContext } from '../../../src/testing/simulation/cluster/program.ts'
 import { type Attempt, attempt, untilOk } from '../workload.ts'
 
-/** The codes with which a tool refuses, or loses against another run. The last two come before the nodes agree on a level. */
-export const REFUSALS = [
-  'FENCED',
-  'CONFLICT',
-  'NOT_FOUND',
-  'CONVERTED',
-  'MIGRATED',
-  'UNSUPPORTED',
-  'VERSION_SKEW',
-] as const
+/** The codes with which a tool refuses, or loses against another run. */
+export const REFUSALS = ['FENCED', 'CONFLICT', 'NOT_FOUND', 'CONVERTED', 'MIGRATED'] as const
 
 /** Stalls are shorter than the timeout of a call, so that a stalled run goes on. */
 const LONGEST_STALL_MS: Millis = 6000
