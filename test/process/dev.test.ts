@@ -176,7 +176,8 @@ describe('several starts', () => {
   test('`npm start` runs `troupe dev`, and the commands that it suggests work', async () => {
     // A copy of the checkout, so that the data of a developer's own cluster is not touched.
     const copy = join(directory, 'checkout')
-    for (const part of ['bundle', 'dist', 'src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json']) {
+    const folders = ['test/workload', 'bundle', 'dist', 'src', 'scripts']
+    for (const part of [...folders, 'package.json', 'package-lock.json', 'tsconfig.json']) {
       cpSync(join(root, part), join(copy, part), { recursive: true, preserveTimestamps: true })
     }
     symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'))

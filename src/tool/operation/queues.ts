@@ -51,7 +51,7 @@ export const WHAT: Field<'waiting' | 'dead' | 'all'> = choice(
   'all',
 )
 export const KEY: Field<string | undefined> = optionalText(
-  'Only the messages with exactly this key. An empty one selects those without a key.',
+  'Only the messages with exactly this key. Over HTTP, an empty one selects those without a key.',
   'KEY',
 )
 export const DEAD_LETTERS: FieldsOf<Pick<DeadLetterOptions, 'reason' | 'error'>> = {
