@@ -12,11 +12,9 @@ const CLIENT = /@platformatic[\\/]kafka[\\/]dist[\\/]/
  * @type {Record<string, [RegExp, string][]>}
  */
 const CHANGES = {
-  // Only the high-level clients validate options. The log of requests would print passwords.
+  // The log of requests would print passwords.
   'utils.js': [
-    [/^import .* from '(ajv\/.*|debug)';$/gm, ''],
-    [/^export const ajv = .*$/m, 'export const ajv = undefined'],
-    [/^ajv\.addKeyword\(\{$[\s\S]*?^\}\);$/gm, ''],
+    [/^import .* from 'debug';$/m, ''],
     [/\bdebug\('.*'\)/g, '() => {}'],
   ],
   // The driver computes checksums itself.

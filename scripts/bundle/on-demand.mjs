@@ -4,8 +4,9 @@ import { readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 
 const LOADED = 'platform/shared/loaded.cjs'
-/** An import, and the line that gives its module a default export. */
-const IMPORT = /^(?:const|let) ([\w$]+) = require\("((?:\.|node:)[^"]+)"\);\n(?:\1 = .*\n)?/gm
+const IMPORT = /^(?:const|let) ([\w$]+) = require\("((?:\.|node:)[^"]+)"\);\n/gm
+/** The line that gives a module of Node a default export. */
+const DEFAULT_EXPORT = /^(node_[\w$]+) = [\w$.]+\(\1(?:, 1)?\);\n/gm
 /** An import that only fixes the order of evaluation. */
 const BARE_IMPORT = /^require\("(?:\.|node:)[^"]+"\);\n/gm
 /** An export with a getter. */
@@ -27,7 +28,7 @@ export const onDemand = {
   },
   renderChunk(code, { fileName, isEntry }) {
     const head = ['"use strict";', `const $loaded = require("./${posix.relative(posix.dirname(fileName), LOADED)}");`]
-    let body = code.replace(IMPORT, '').replace(BARE_IMPORT, '')
+    let body = code.replace(IMPORT, '').replace(DEFAULT_EXPORT, '').replace(BARE_IMPORT, '')
     if (!isEntry) body = withPlainExports(body)
     if (fileName === 'index.cjs')
       body = `${body.replace(LATER_FUNCTION, FORWARDED)}\n$loaded.classes.TroupeError = exports.TroupeError;`

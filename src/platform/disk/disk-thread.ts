@@ -68,7 +68,7 @@ class DiskThread {
     const data: ThreadData = { control: this.#control.buffer as SharedArrayBuffer, port: port2 }
     // The thread's code is passed as text, so that it works from sources, from the built package and from a bundle.
     this.#worker = startOwnThread(`(${runSyncThread.toString()})()`, { workerData: data, transferList: [port2] })
-    this.#worker.on('error', (error) => this.#finish(error))
+    this.#worker.on('error', (error: Error) => this.#finish(error))
     this.#worker.unref()
     this.#port = port1
     this.#port.on('message', (failure: { message: string; code: unknown } | undefined) => {

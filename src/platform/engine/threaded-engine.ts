@@ -63,7 +63,7 @@ class ThreadedEngine implements Engine {
     this.#isSmall = isSmall
     log.attach((event) => this.#tell({ type: 'event', event }))
     worker.on('message', (message: FromEngine) => this.#received(message, ready))
-    worker.on('error', (error) => this.#fail(error))
+    worker.on('error', (error: Error) => this.#fail(error))
     this.#ended = new Promise((resolve) => {
       worker.once('exit', (code) => {
         this.#hasEnded = true

@@ -203,7 +203,7 @@ export class Telemetry implements SpanExchange {
   }
 
   #post(message: ToTelemetry): void {
-    this.#worker.postMessage(message)
+    this.#worker.postMessage(message, [])
   }
 }
 

@@ -1,9 +1,8 @@
 /** Decompresses records of other programs. The driver itself sends records uncompressed. */
 
-import * as zlib from 'node:zlib'
+import { gunzipSync, zstdDecompressSync } from 'node:zlib'
 import { compressionsAlgorithms, Reader } from '@platformatic/kafka'
 import { malformed } from '../../../base/binary/bytes.ts'
-import { TroupeError } from '../../../base/error.ts'
 
 /** Functions for formats that this version of Node cannot read. */
 export interface Decompressors {
@@ -24,17 +23,12 @@ const SNAPPY_RATIO = 22
  *
  * @param codec the number of the format in the attributes of a batch
  */
-export function decompress(codec: number, bytes: Buffer, { zstd = ownZstd() }: Decompressors): Buffer {
+export function decompress(codec: number, bytes: Buffer, { zstd = ownZstd }: Decompressors): Buffer {
   if (codec === 0) return bytes
-  if (codec === 1) return zlib.gunzipSync(bytes, { maxOutputLength: BATCH_LIMIT_BYTES })
+  if (codec === 1) return gunzipSync(bytes, { maxOutputLength: BATCH_LIMIT_BYTES })
   if (codec === 2) return decompressSnappy(bytes)
   if (codec === 3) return decompressLz4(bytes)
   if (codec !== 4) throw malformed(`a record batch has the unknown compression ${codec}`)
-  if (zstd === undefined) {
-    const message =
-      "this topic has records that are compressed with zstd, which Node reads from version 22.15 on: upgrade Node, or pass `decompress` of the package 'fzstd' to `kafka` as the option `zstd`"
-    throw new TroupeError('UNSUPPORTED', message)
-  }
   const content = zstd(bytes)
   return Buffer.from(content.buffer, content.byteOffset, content.length)
 }
@@ -64,8 +58,6 @@ function checkSize(bytes: number): void {
     throw malformed(`a record batch must have at most ${BATCH_LIMIT_BYTES} bytes after decompression`)
 }
 
-function ownZstd(): Decompressors['zstd'] {
-  const { zstdDecompressSync } = zlib as { zstdDecompressSync?: (bytes: Uint8Array, options: object) => Buffer }
-  if (zstdDecompressSync === undefined) return undefined
-  return (bytes) => zstdDecompressSync(bytes, { maxOutputLength: BATCH_LIMIT_BYTES })
+function ownZstd(bytes: Uint8Array): Uint8Array {
+  return zstdDecompressSync(bytes, { maxOutputLength: BATCH_LIMIT_BYTES })
 }

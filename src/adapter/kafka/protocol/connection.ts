@@ -71,7 +71,7 @@ export class KafkaConnection {
     const { socket } = client
     const [parse] = socket.listeners('data')
     socket.setKeepAlive(true, 30_000).removeAllListeners('data')
-    socket.on('data', (part) => this.#take(part, parse as (part: Buffer) => void))
+    socket.on('data', (part: Buffer) => this.#take(part, parse as (part: Buffer) => void))
   }
 
   /** Connects, checks that the broker speaks the versions of the driver's requests, and logs in. */
