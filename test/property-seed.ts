@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeEach } from 'vitest'
 import { optionOf } from './campaign.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { kafkaGroup, kafkaTopic, ownGroup, ownTopic } from '../../../../src/adapter/kafka/names.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Progress, WINDOW } from '../../../../src/adapter/kafka/progress.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { checkKey, endOfPrefix } from '../../../../src/api/data/key.ts'
 import { isInRange } from '../../../../src/base/key/key-order.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { BytePool } from '../../../../src/base/binary/byte-pool.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'

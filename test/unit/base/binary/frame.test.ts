@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { CHECKED_HEADER_BYTES, encodeFrame, FrameReader, writeFrameHeader } from '../../../../src/base/binary/frame.ts'
 

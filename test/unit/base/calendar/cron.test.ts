@@ -1,5 +1,5 @@
 import { Cron } from 'croner'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { CronTimes, planCron } from '../../../../src/base/calendar/cron.ts'
 import { testRuns } from '../../../seeds.ts'

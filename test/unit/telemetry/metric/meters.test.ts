@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { BUCKET_BOUNDS, bucketOf } from '../../../../src/telemetry/metric/buckets.ts'
 import { allocateMeters, readMeters, SERIES_LIMIT } from '../../../../src/telemetry/metric/memory.ts'

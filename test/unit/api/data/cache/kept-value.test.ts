@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { KeptValue } from '../../../../../src/api/data/cache/kept-value.ts'
 import { ValueCodec } from '../../../../../src/base/value/codec.ts'

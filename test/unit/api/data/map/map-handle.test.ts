@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { z } from 'zod'
 import type { MapDefinition, TroupeMap } from '../../../../../src/api/data/map/map.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { hashText } from '../../../../../src/base/binary/hash.ts'
 import { isEqualSpan, spanOf } from '../../../../../src/base/binary/span.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { spanOf } from '../../../../../src/base/binary/span.ts'
 import { KeyIndex } from '../../../../../src/native/engine/records/key-index.ts'

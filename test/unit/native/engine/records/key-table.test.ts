@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Key } from '../../../../../src/native/engine/records/key.ts'
 import { KeyTable } from '../../../../../src/native/engine/records/key-table.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SLAB_BYTES } from '../../../../../src/native/engine/records/cold-store.ts'
 import { ABSENT, RecordStore } from '../../../../../src/native/engine/records/record-store.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SlotSet } from '../../../../../src/native/engine/records/slab.ts'
 

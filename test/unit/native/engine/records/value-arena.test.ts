@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { spanOf } from '../../../../../src/base/binary/span.ts'
 import type { Address } from '../../../../../src/native/engine/records/slab.ts'

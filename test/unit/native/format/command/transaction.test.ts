@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { SHARD_LIMITS, Shard } from '../../../../../src/native/engine/machine/shard/shard.ts'
 import { COMMAND } from '../../../../../src/native/format/command/command.ts'

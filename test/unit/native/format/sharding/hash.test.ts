@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { hashBytes, hashText, PrefixedHash } from '../../../../../src/base/binary/hash.ts'
 import { HashSharding } from '../../../../../src/native/format/sharding/hash.ts'

@@ -1,6 +1,6 @@
 /** Nodes in zones, for the tests of planners. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { NodeId } from '../../../../../src/base/identity.ts'
 import type { Zones } from '../../../../../src/native/format/sharding/zones.ts'
 

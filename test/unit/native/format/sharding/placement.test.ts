@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { GroupId, NodeId } from '../../../../../src/base/identity.ts'
 import { type Placed, place, replicaCount } from '../../../../../src/native/format/sharding/placement.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Clock, Millis } from '../../../../../../src/base/time.ts'
 import { LeaderTime } from '../../../../../../src/native/engine/cluster/leader/leader-time.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../../../src/base/identity.ts'
 import { MajorityClock } from '../../../../../../src/native/engine/cluster/leader/majority-clock.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CreditWindow, type Member } from '../../../../../../src/native/engine/cluster/stream/credit-window.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { GroupId } from '../../../../../../src/base/identity.ts'
 import { LogContent } from '../../../../../../src/native/engine/host/log/content.ts'

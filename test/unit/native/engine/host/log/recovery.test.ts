@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { isTroupeError, TroupeError } from '../../../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'

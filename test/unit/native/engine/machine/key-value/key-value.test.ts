@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { compareKeys } from '../../../../../../src/base/key/key-order.ts'
 import { ChangeLog } from '../../../../../../src/native/engine/machine/key-value/changes.ts'

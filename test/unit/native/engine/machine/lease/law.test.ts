@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect } from 'vitest'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { testRuns } from '../../../../../seeds.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { assert, expect } from 'vitest'
 import { IdList } from '../../../../../../src/native/engine/machine/queue/ids.ts'
 import { testRuns } from '../../../../../seeds.ts'

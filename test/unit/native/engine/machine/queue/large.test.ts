@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { UPLOAD_KEEP } from '../../../../../../src/native/engine/machine/queue/uploads.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'

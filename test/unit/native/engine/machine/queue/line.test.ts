@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Lines } from '../../../../../../src/native/engine/machine/queue/line.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { QueueRules } from '../../../../../../src/contract/model/rules.ts'
 import { QueueTable } from '../../../../../../src/native/engine/machine/queue/queue.ts'

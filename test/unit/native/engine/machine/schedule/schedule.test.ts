@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeHeaders, encodeHeaders } from '../../../../../../src/base/binary/headers.ts'
 import { ScheduleTable } from '../../../../../../src/native/engine/machine/schedule/schedule.ts'

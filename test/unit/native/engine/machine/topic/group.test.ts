@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, type ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
 import { ConsumerGroup } from '../../../../../../src/native/engine/machine/topic/group.ts'
