@@ -119,6 +119,7 @@ test('asking for the outcome of an aborted set cancels only that set, and not th
   let deliver = (): void => {}
   vi.spyOn(Link.prototype, 'send').mockImplementationOnce(function (this: Link, operation) {
     operation.send(this, 0)
+    vi.spyOn(operation, 'send').mockImplementationOnce(() => {})
     deliver = () => this.send(operation)
   })
   const other = map.set('z', 2)

@@ -36,7 +36,7 @@ const DRAINING = 1 / 16
 const USUAL_LOG = 32
 /** For how long such a log stays after the load has ended, unless data was deleted. */
 const CALM_MS: Millis = 30_000
-/** The longest time for which a sweep without urgency waits for members that copy or are away. */
+/** The longest time for which a log of overwritten data waits for members that copy or are away. */
 const INCOMPLETE_MS: Millis = 300_000
 /** The longest time for which a node that starts leaves its cold files untidy, to catch up sooner. */
 const START_MS: Millis = 30_000
@@ -110,10 +110,10 @@ export class Reclaimer {
       return false
     }
     this.#wastefulSince ??= now
+    if (Math.max(this.#mostLiveBytes - use.liveBytes, use.shrunkBytes) > this.#baseBytes / 2) return true
     // A node that copies would write all that it has again, for each quarter that comes as a log.
-    if (!isComplete && now - this.#wastefulSince < INCOMPLETE_MS) return false
-    const hasShrunk = Math.max(this.#mostLiveBytes - use.liveBytes, use.shrunkBytes) > this.#baseBytes / 2
-    return hasShrunk || waste > USUAL_LOG * this.#baseBytes || now - this.#wastefulSince >= CALM_MS
+    if (!isComplete) return now - this.#wastefulSince >= INCOMPLETE_MS
+    return waste > USUAL_LOG * this.#baseBytes || now - this.#wastefulSince >= CALM_MS
   }
 
   /** Closes the gaps of the cold files, and replaces the snapshots that keep deleted or moved blocks. */

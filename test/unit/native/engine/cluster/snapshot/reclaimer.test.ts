@@ -46,7 +46,8 @@ function firstTidying({
   return second - 1
 }
 
-test('a sweep waits for a member that copies, but not for ever, and not on a full disk', () => {
+test('a sweep waits for a member that copies, but not for ever, not after deletions, and not on a full disk', () => {
+  expect(firstTidying({ usedBytes: 20_000, deletedBytes: 5000, copiesFor: 60 })).toBe(10)
   expect(firstTidying({ usedBytes: 40_000, copiesFor: 60 })).toBe(60)
   expect(firstTidying({ usedBytes: 40_000, copiesFor: 1000 })).toBe(305)
   expect(firstTidying({ usedBytes: 20_000, spareBytes: 1000, copiesFor: 60 })).toBe(0)
