@@ -35,7 +35,7 @@ export class Conversation {
    */
   async heard() {
     const { value } = await Promise.race([this.#messages.next(), this.#ended])
-    const [message] = value
+    const message = value?.[0]
     if (message.failure !== undefined) throw new Error(`the client of ${this.#name} failed: ${message.failure}`)
     return message
   }

@@ -1,5 +1,5 @@
 import { createServer } from 'node:http'
-import { createServer as createHttp2Server } from 'node:http2'
+import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -51,7 +51,7 @@ afterAll(endAll)
 test.each([[['Status']], [['Status', 'MemberList']]])(
   'a program opens and is healthy on a release of etcd that lets only root call %j',
   async (forRoot) => {
-    const mock = createHttp2Server().on('stream', (stream, { ':path': path = '' }) => {
+    const mock = createHttp2Server().on('stream', (stream: ServerHttp2Stream, { ':path': path = '' }) => {
       stream.on('error', () => {}).resume()
       if (forRoot.some((method) => path.endsWith(`/${method}`))) {
         const refusal = { ':status': 200, 'grpc-status': '7', 'grpc-message': 'etcdserver: permission denied' }
@@ -126,7 +126,7 @@ describe.skipIf(!hasEtcd)('the etcd driver (these tests are skipped without etcd
 
   test('calls and watches leave a member of etcd that has no leader', async () => {
     // Without `hasleader`, such a member lets a request wait.
-    const cutOff = createHttp2Server().on('stream', (stream, { hasleader }) => {
+    const cutOff = createHttp2Server().on('stream', (stream: ServerHttp2Stream, { hasleader }) => {
       stream.on('error', () => {}).resume()
       const refusal = { ':status': 200, 'grpc-status': '14', 'grpc-message': 'etcdserver: no leader' }
       if (hasleader === 'true') stream.respond(refusal, { endStream: true })

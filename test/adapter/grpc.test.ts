@@ -1,4 +1,4 @@
-import { createServer, type Http2Session } from 'node:http2'
+import { createServer, type Http2Session, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { expect, test } from 'vitest'
 import { GrpcConnection } from '../../src/adapter/etcd/grpc.ts'
@@ -11,7 +11,7 @@ test('a gRPC connection is idle, and sends no more pings, once the last stream o
   const sessions = new Set<Http2Session>()
   const server = createServer()
   server.on('session', (session) => sessions.add(session))
-  server.on('stream', (stream) => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     stream.on('error', () => {})
     stream.respond({ 'content-type': 'application/grpc' })
     stream.write(EMPTY)

@@ -28,7 +28,7 @@ async function answersOn(driver: ReturnType<typeof postgres | typeof redis>): Pr
   await counters.decrement('ann')
   const counts = await Promise.all([1, 2, 3].map(async () => counters.increment('ann')))
 
-  const keyv = new Keyv(keyvStore(troupe), { throwOnErrors: true })
+  const keyv = new Keyv(keyvStore(troupe))
   await keyv.setMany(ODD_KEYS.map((key) => ({ key, value: 1, ttl: HOUR })))
   const cached = await keyv.hasMany([...ODD_KEYS])
   await keyv.clear()

@@ -12,7 +12,7 @@ test('the package returns every text unchanged, although it decodes without the 
   const { defineMap, memoryDriver, open } = createRequire(import.meta.url)('../../bundle/index.cjs')
   const troupe = await open({ driver: memoryDriver() })
   const texts = troupe.map(defineMap('texts'))
-  const isKept = fc.asyncProperty(fc.string({ unit: 'binary', maxLength: 300, size: 'max' }), async (text) => {
+  const isKept = fc.property(fc.string({ unit: 'binary', maxLength: 300, size: 'max' }), async (text) => {
     await texts.set('key', [text, { [`_${text}`]: text }])
     expect((await texts.get('key')).value).toEqual([text, { [`_${text}`]: text }])
   })

@@ -111,7 +111,7 @@ test.for(Object.entries(ENGINES))(
     const calm = await behave(queue, 'calm', PHASE_MS)
     const [beside, refused] = await Promise.all([behave(queue, 'beside', PHASE_MS), misbehave(queue)])
     const missing = (done = workers.done) => [...calm.keys(), ...beside.keys()].filter((value) => !done.has(value))
-    await expect.poll(missing, { timeout: 60_000, interval: 500 }).toEqual([])
+    await expect.poll(() => missing(), { timeout: 60_000, interval: 500 }).toEqual([])
     workers.isOver = true
 
     const dead = new Set<string>()

@@ -57,7 +57,9 @@ class Runner {
    */
   async ask(line) {
     this.#child.stdin.write(`${line}\n`)
-    return (await this.#lines.next()).value
+    const { value } = await this.#lines.next()
+    if (value === undefined) throw new Error(`the process ended before it answered ${line}`)
+    return value
   }
 
   close() {

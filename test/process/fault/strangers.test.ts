@@ -44,7 +44,7 @@ async function replay(port: number): Promise<number> {
   const sent: Buffer[] = []
   const recorder = createServer((near) => {
     const far = connect(port, '127.0.0.1')
-    near.on('data', (bytes) => sent.push(bytes)).pipe(far)
+    near.on('data', (bytes: Buffer) => sent.push(bytes)).pipe(far)
     far.pipe(near)
     for (const socket of [near, far]) socket.on('error', () => undefined)
   })

@@ -8,8 +8,11 @@ import { open } from '../../../src/platform/open.ts'
 const troupe = await open({ driver: memoryDriver() })
 vitest.afterAll(() => troupe.close())
 
+// The suite has the types of vitest 4.
+const runner = vitest as unknown as Parameters<typeof keyvTestSuite>[0]
+
 // The suite gives keys a second to live, and waits in real time.
 vitest.describe("the store passes Keyv's own suite", { tags: 'long' }, () => {
-  keyvTestSuite(vitest, Keyv, () => keyvStore(troupe))
-  keyvIteratorTests(vitest, Keyv, () => keyvStore(troupe))
+  keyvTestSuite(runner, Keyv, () => keyvStore(troupe))
+  keyvIteratorTests(runner, Keyv, () => keyvStore(troupe))
 })

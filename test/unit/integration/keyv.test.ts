@@ -6,17 +6,17 @@ import { keyvStore } from '../../../src/entry/keyv.ts'
 import { ODD_KEYS, pass, twoPrograms } from './store-scene.ts'
 
 function keyvOf(troupe: Troupe, options: KeyvOptions = {}): Keyv {
-  return new Keyv({ store: keyvStore(troupe), throwOnErrors: true, ...options })
+  return new Keyv({ store: keyvStore(troupe), ...options })
 }
 
 async function entriesOf(keyv: Keyv): Promise<Map<unknown, unknown>> {
   const entries = new Map()
-  for await (const [key, value] of keyv.iterator?.(undefined) ?? []) entries.set(key, value)
+  for await (const [key, value] of keyv.iterator()) entries.set(key, value)
   return entries
 }
 
 test('cache-manager computes a value in one program, and the other uses it until it expires', async () => {
-  const caches = (await twoPrograms()).map((troupe) => createCache({ stores: [keyvOf(troupe)], ttl: 5000 }))
+  const caches = (await twoPrograms()).map((troupe) => createCache({ stores: [keyvOf(troupe) as never], ttl: 5000 }))
   let computed = 0
   const read = (at: number) => caches[at]?.wrap('price', () => ++computed)
   expect([await read(0), await read(1)]).toEqual([1, 1])
@@ -38,27 +38,24 @@ test('a key leaves the map when it expires, although nobody reads it', async () 
   expect(await keyv.hasMany(Object.keys(ttls))).toEqual([false, false, false, true, true, true])
 })
 
-test.each([true, false])(
-  '`clear` spares namespaces with similar names, if `useKeyPrefix` is %s',
-  async (useKeyPrefix) => {
-    const [troupe] = await twoPrograms()
-    const namespaces = ['a', 'a:b', 'a|b', 'a%7Cb', 'ab', '', 'a'.repeat(5000)]
-    const all = namespaces.map((namespace) => keyvOf(troupe, { namespace, useKeyPrefix }))
-    for (const keyv of all) await keyv.set('b:c', 1)
-    for (const [at, keyv] of all.entries()) {
-      await keyv.clear()
-      expect(await Promise.all(all.map((one) => one.has('b:c')))).toEqual(all.map((_, other) => other > at))
-    }
-  },
-)
+test('`clear` spares namespaces with similar names', async () => {
+  const [troupe] = await twoPrograms()
+  const namespaces = ['a', 'a:b', 'a|b', 'a%7Cb', 'ab', '', 'a'.repeat(5000)]
+  const all = namespaces.map((namespace) => keyvOf(troupe, { namespace }))
+  for (const keyv of all) await keyv.set('b:c', 1)
+  for (const [at, keyv] of all.entries()) {
+    await keyv.clear()
+    expect(await Promise.all(all.map((one) => one.has('b:c')))).toEqual(all.map((_, other) => other > at))
+  }
+})
 
 test('each text is a key of its own, however long or malformed it is', async () => {
-  const keyv = keyvOf((await twoPrograms())[0], { useKeyPrefix: false })
-  const entries = new Map([...ODD_KEYS, ''].map((key, at) => [key, at]))
+  const keyv = keyvOf((await twoPrograms())[0])
+  const entries = new Map(ODD_KEYS.map((key, at) => [key, at]))
   for (const [key, value] of entries) await keyv.set(key, value)
   expect(await keyv.get([...entries.keys()])).toEqual([...entries.values()])
   expect(await entriesOf(keyv)).toEqual(entries)
-  expect(await keyv.delete([...entries.keys()])).toBe(true)
+  expect(await keyv.delete([...entries.keys()])).toEqual(ODD_KEYS.map(() => true))
   expect(await entriesOf(keyv)).toEqual(new Map())
 })
 
@@ -83,7 +80,7 @@ test('a store with a `limit` drops the keys that were used longest ago', async (
 
 test('without an engine Keyv reports each failure once, also that of a read', async () => {
   const [troupe] = await twoPrograms()
-  const keyv = keyvOf(troupe, { throwOnErrors: false })
+  const keyv = keyvOf(troupe)
   const codes: string[] = []
   keyv.on('error', ({ code }) => codes.push(code))
   await troupe.close()

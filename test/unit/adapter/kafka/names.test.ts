@@ -5,12 +5,12 @@ import { kafkaGroup, kafkaTopic, ownGroup, ownTopic } from '../../../../src/adap
 const piece = fc.oneof(fc.stringMatching(/^[A-Za-z0-9._:/-]$/), fc.constantFrom('_x', 'x2f', '2f', '_', ':', '/'))
 const name = fc.string({ unit: piece, minLength: 1, maxLength: 20 })
 
-test('different names have different topics in Kafka, which are named with the characters that it allows', () => {
+test('different names have different topics in Kafka, which are named with the characters that it allows', async () => {
   const full = fc.oneof(
     name,
     fc.tuple(name, name).map(([one, other]) => `${one}@${other}`),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(full, (given) => {
       fc.pre(!/_x[0-9a-f]{2}[_:/@]/.test(given))
       expect(kafkaTopic(given)).toMatch(/^[\w.-]+$/)

@@ -33,8 +33,8 @@ function written(all: readonly KafkaRecord[]): Buffer {
   return writeBatch(all, SEQUENCE)
 }
 
-test('records are read from a Kafka batch as they were written', { tags: 'long' }, () => {
-  fc.assert(
+test('records are read from a Kafka batch as they were written', { tags: 'long' }, async () => {
+  await fc.assert(
     fc.property(records, (all) => {
       const read = readBatches({ bytes: written(all.map(encoded)), aborted: [] }, 0n, {})
       expect(read.records).toEqual(all.map((each, at) => ({ ...each, offset: BigInt(at) })))
@@ -48,8 +48,8 @@ test('records are read from a Kafka batch as they were written', { tags: 'long' 
   )
 })
 
-test('records in a Kafka batch never take more bytes than the driver has computed for them', () => {
-  fc.assert(
+test('records in a Kafka batch never take more bytes than the driver has computed for them', async () => {
+  await fc.assert(
     fc.property(records, (all) => {
       const most = all.map(encoded).reduce((sum, each) => sum + sizeOfRecord(each), BATCH_HEAD_BYTES)
       expect(written(all.map(encoded)).length).toBeLessThanOrEqual(most)
@@ -136,7 +136,7 @@ test('compressed records of Kafka whose end is missing are refused with DATA_DAM
 testRuns(
   'records of Kafka with any damaged byte in their compressed form are read or refused with DATA_DAMAGED',
   500,
-  (numRuns) => {
+  async (numRuns) => {
     const damage = fc.record({
       at: fc.nat(),
       byte: fc.integer({ min: 0, max: 255 }),
@@ -147,7 +147,7 @@ testRuns(
       damaged[at % damaged.length] = byte
       expect(['one record', 'DATA_DAMAGED']).toContain(outcomeOf(batchOf(damaged, { codec })))
     })
-    fc.assert(property, { numRuns })
+    await fc.assert(property, { numRuns })
   },
 )
 

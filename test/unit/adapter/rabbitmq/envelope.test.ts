@@ -15,6 +15,7 @@ function received(message: Partial<AsyncMessage>): AsyncMessage {
     exchange: '',
     routingKey: 'q',
     body: Buffer.from(''),
+    rawBody: Buffer.from(''),
     ...message,
   }
 }

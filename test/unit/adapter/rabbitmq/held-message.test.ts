@@ -16,8 +16,9 @@ function held() {
     back: async () => undefined,
   } as unknown as Origin
   const received = { consumerTag: 'c', deliveryTag: 1, redelivered: false, exchange: '', routingKey: 'q', body: 'a' }
+  const original = { ...received, rawBody: Buffer.from('a') }
   const content = { id: '1', key: '', payload: new Uint8Array(0), headers: {}, attempt: 1, sentAt: 1 }
-  const message: RabbitmqMessage = { ...content, leaseMs: 1, original: received, settled: undefined }
+  const message: RabbitmqMessage = { ...content, leaseMs: 1, original, settled: undefined }
   return { message, settler: new RabbitmqSettler(origin), copies, ended }
 }
 

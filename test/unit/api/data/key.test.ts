@@ -6,8 +6,8 @@ import { isInRange } from '../../../../src/base/key/key-order.ts'
 const wellFormed = fc.string({ unit: 'binary', maxLength: 8 })
 
 describe('checkKey', () => {
-  test('a key is any well-formed string of 1 to 4096 bytes', () => {
-    fc.assert(
+  test('a key is any well-formed string of 1 to 4096 bytes', async () => {
+    await fc.assert(
       fc.property(wellFormed, (key) => {
         fc.pre(key !== '')
         expect(() => checkKey(key)).not.toThrow()
@@ -32,8 +32,8 @@ describe('checkKey', () => {
 })
 
 describe('endOfPrefix', () => {
-  test('`endOfPrefix` returns the first text that is greater than all keys with the prefix', () => {
-    fc.assert(
+  test('`endOfPrefix` returns the first text that is greater than all keys with the prefix', async () => {
+    await fc.assert(
       fc.property(wellFormed, wellFormed, (prefix, key) => {
         expect(isInRange(key, prefix, endOfPrefix(prefix))).toBe(key.startsWith(prefix))
         expect(isInRange(prefix + key, prefix, endOfPrefix(prefix))).toBe(true)

@@ -37,7 +37,7 @@ describe('a failure record', () => {
     expect(record).toMatchObject({ message: 'does not fit', issues: issues.slice(0, 16) })
   })
 
-  test('a failure record is readable and has at most 4 KiB, whatever was thrown', () => {
+  test('a failure record is readable and has at most 4 KiB, whatever was thrown', async () => {
     const hostile = new Proxy(
       {},
       {
@@ -51,7 +51,7 @@ describe('a failure record', () => {
       fc.constantFrom('text', 'ä\0', '日🎉', '\ud800').map((text) => new Error(text.repeat(3000))),
       fc.constant(hostile),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(anything, (thrown) => {
         const bytes = encodeFailure(thrown)
         expect(bytes.length).toBeLessThanOrEqual(4096)

@@ -4,9 +4,9 @@ import { BytePool } from '../../../../src/base/binary/byte-pool.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'
 import { testRuns } from '../../../seeds.ts'
 
-testRuns('values that are encoded into one pool do not overwrite each other', 30, (numRuns) => {
+testRuns('values that are encoded into one pool do not overwrite each other', 30, async (numRuns) => {
   const codec = new ValueCodec()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(5000), { minLength: 20 }), (lengths) => {
       const pool = new BytePool()
       const values = lengths.map((length, at) => (at % 2 === 0 ? new Uint8Array(length).fill(at) : 'x'.repeat(length)))

@@ -11,8 +11,8 @@ describe('crc32', () => {
     expect([crc32(new Uint8Array(), 7), crc32(new Uint8Array(new ArrayBuffer(0)), 7)]).toEqual([7, 7])
   })
 
-  test('the crc32 of a message is the same when it is computed part by part', () => {
-    fc.assert(
+  test('the crc32 of a message is the same when it is computed part by part', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (a, b) => {
         expect(crc32(b, crc32(a))).toBe(crc32(Uint8Array.from([...a, ...b])))
       }),

@@ -15,8 +15,8 @@ function readAll(reader: FrameReader, chunks: readonly Uint8Array[]): number[][]
 }
 
 describe('FrameReader', () => {
-  test('a frame reader returns the frames that were written, wherever the stream is cut into chunks', () => {
-    fc.assert(
+  test('a frame reader returns the frames that were written, wherever the stream is cut into chunks', async () => {
+    await fc.assert(
       fc.property(bodies, fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1 }), (written, sizes) => {
         const stream = join(written.map(encodeFrame))
         const chunks: Uint8Array[] = []

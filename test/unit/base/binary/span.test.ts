@@ -12,8 +12,8 @@ const amid = (bytes: Uint8Array, before: number) => {
 }
 
 describe('a span', () => {
-  test('parts of buffers are compared by their bytes, wherever the parts begin', () => {
-    fc.assert(
+  test('parts of buffers are compared by their bytes, wherever the parts begin', async () => {
+    await fc.assert(
       fc.property(content, content, margin, margin, (a, b, beforeA, beforeB) => {
         const order = compareSpans(amid(a, beforeA), amid(b, beforeB))
         expect(Math.sign(order)).toBe(Buffer.compare(a, b))
@@ -25,8 +25,8 @@ describe('a span', () => {
     )
   })
 
-  test('`copySpan` copies the given part of a buffer and no other bytes', () => {
-    fc.assert(
+  test('`copySpan` copies the given part of a buffer and no other bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), margin, (bytes, before) => {
         const target = new Uint8Array(110)
         copySpan(amid(bytes, before), target, 4)

@@ -130,11 +130,11 @@ describe('the next times of a cron', () => {
   testRuns(
     'the next times of a cron expression are the same whether they are computed one by one or all at once',
     50,
-    (numRuns) => {
+    async (numRuns) => {
       const specs = fc.constantFrom('*/7 * * * *', '30 2 * * *', '0 0 29 2 *', '*/13 */5 2 * * *', '0 0 L * *')
       const zones = fc.constantFrom('UTC', 'Europe/Berlin', 'America/St_Johns', 'Pacific/Apia')
       const seconds = fc.integer({ min: 0, max: 4_000_000_000 })
-      fc.assert(
+      await fc.assert(
         fc.property(specs, zones, seconds, (spec, timeZone, start) => {
           const afterMicros = start * 1_000_000
           const together = planCron(spec, timeZone, afterMicros, 6)

@@ -10,8 +10,8 @@ const step = fc.oneof(
 )
 
 describe('Heap', () => {
-  test('a heap always returns the item with the lowest priority, and the earliest among equals', () => {
-    fc.assert(
+  test('a heap always returns the item with the lowest priority, and the earliest among equals', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
         const heap = new Heap<number>()
         const model: HeapEntry<number>[] = []

@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest'
 import { Ring } from '../../../../src/base/collection/ring.ts'
 
 describe('Ring', () => {
-  test('a ring buffer behaves like a queue that refuses items beyond its capacity', () => {
+  test('a ring buffer behaves like a queue that refuses items beyond its capacity', async () => {
     const steps = fc.array(fc.oneof(fc.nat(), fc.constant('shift' as const)), { maxLength: 200 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 40 }), steps, (capacity, taken) => {
         const ring = new Ring<number>(capacity)
         const model: number[] = []

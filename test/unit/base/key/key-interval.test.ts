@@ -20,8 +20,8 @@ const interval = fc
 const keysIn = (all: readonly KeyInterval[]) => points.filter((point) => all.some((one) => includesPoint(one, point)))
 
 describe('disjoint intervals', () => {
-  test('lose exactly the keys of a removed interval, and get them back as a whole', () => {
-    fc.assert(
+  test('lose exactly the keys of a removed interval, and get them back as a whole', async () => {
+    await fc.assert(
       fc.property(interval, fc.array(interval), (whole, removed) => {
         const left = removed.reduce(withoutInterval, [whole])
         const isLeft = (point: KeyPoint) =>

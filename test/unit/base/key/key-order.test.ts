@@ -2,12 +2,12 @@ import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { compareKeys, isInRange } from '../../../../src/base/key/key-order.ts'
 
-test('`compareKeys` orders keys by their UTF-8 bytes', () => {
+test('`compareKeys` orders keys by their UTF-8 bytes', async () => {
   const text = fc.string({
     unit: fc.constantFrom('a', 'b', '\0', 'é', '\ud7ff', '\ue000', '\uffff', '🙂', '𐀀'),
     maxLength: 5,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (a, b) => {
       expect(Math.sign(compareKeys(a, b))).toBe(Buffer.compare(Buffer.from(a), Buffer.from(b)))
     }),

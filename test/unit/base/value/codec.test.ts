@@ -13,8 +13,8 @@ const roundTrip = (value: unknown) => codec.decode(codec.encode(value))
 const refusal = (code: string, path: string) => expect.objectContaining({ code, details: { path } })
 
 describe('ValueCodec', () => {
-  testRuns('a value that was encoded and decoded is what `structuredClone` would give', 1000, (numRuns) => {
-    fc.assert(
+  testRuns('a value that was encoded and decoded is what `structuredClone` would give', 1000, async (numRuns) => {
+    await fc.assert(
       fc.property(graphs, (value) => {
         expect(isSame(roundTrip(value), cloneOf(value))).toBe(true)
       }),
@@ -153,11 +153,11 @@ describe('ValueCodec', () => {
   testRuns(
     'decoding damaged bytes returns a value or throws DATA_DAMAGED, and the codec still works afterwards',
     500,
-    (numRuns) => {
+    async (numRuns) => {
       const samples = [{ a: [1, 'x'.repeat(40)], b: new Map([[1, new Date(3)]]) }, [1.5, -3n, null], new Error('e')]
       const encoded = samples.map((sample) => codec.encode(sample))
       const mutations = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 4 })
-      fc.assert(
+      await fc.assert(
         fc.property(fc.constantFrom(...encoded), mutations, fc.nat(), (bytes, changes, cut) => {
           const damaged = bytes.slice(0, bytes.length - (cut % 4))
           for (const [at, value] of changes) damaged[at % damaged.length] = value
@@ -282,7 +282,7 @@ test.each([63, 64, 127, 128, 255, 256])('the number %i has the same bytes as msg
   expect([...codec.encode(number)].slice(1)).toEqual([...new Packr({ structuredClone: true }).pack(number)])
 })
 
-testRuns('short values have the same bytes as msgpackr gives them, and are decoded like them', 600, (numRuns) => {
+testRuns('short values have the same bytes as msgpackr gives them, and are decoded like them', 600, async (numRuns) => {
   const packr = new Packr({ structuredClone: true, moreTypes: true, useToJSON: false, copyBuffers: true })
   const edges = [7, 8, 15, 16, 31, 32].flatMap((bits) => [2 ** bits - 1, 2 ** bits, -(2 ** bits), -(2 ** bits) - 1])
   const lengths = fc.constantFrom(10, 11, 15, 16, 31, 32, 85, 86, 127, 128, 255, 256, 700)
@@ -302,7 +302,7 @@ testRuns('short values have the same bytes as msgpackr gives them, and are decod
     ),
   }))
   const wide = fc.dictionary(fc.stringMatching(/^[a-z]{1,3}$/), fc.nat(), { minKeys: 14, noNullPrototype: true })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(nested, fc.array(fc.nat(), { minLength: 14 }), wide), (value) => {
       const bytes = codec.encode(value)
       expect(bytes.subarray(1)).toEqual(Uint8Array.from(packr.pack(value)))

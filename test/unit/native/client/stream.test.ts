@@ -212,9 +212,9 @@ describe('a watch', () => {
 })
 
 describe('a cursor', () => {
-  test('a cursor can be written as text and read back', () => {
+  test('a cursor can be written as text and read back', async () => {
     const positions = fc.array(fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), { minLength: 1, maxLength: 64 })
-    fc.assert(
+    await fc.assert(
       fc.property(positions, (all) => {
         expect(readCursor(new Cursor(all).toString())).toEqual(all)
       }),

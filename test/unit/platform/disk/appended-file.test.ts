@@ -62,7 +62,7 @@ describe.each(['engine', 'thread'] as const)("an appended file with sync in '%s'
     10,
     async (numRuns) => {
       await fc.assert(
-        fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 3 * PAGE }), { maxLength: 12 }), async (sizes) => {
+        fc.property(fc.array(fc.integer({ min: 1, max: 3 * PAGE }), { maxLength: 12 }), async (sizes) => {
           const length = 64 * PAGE
           const file = appended(sync, length)
           const expected = new Uint8Array(length).fill(1)

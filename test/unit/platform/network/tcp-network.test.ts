@@ -331,7 +331,7 @@ async function damagingRelay(target: string): Promise<{ readonly address: string
   const server = createServer((near) => {
     const far = connect(Number(target.split(':')[1]), '127.0.0.1').on('error', () => {})
     near.on('error', () => {}).on('close', () => far.destroy())
-    near.on('data', (chunk) => {
+    near.on('data', (chunk: Buffer) => {
       if (isDamaging) chunk[chunk.length - 1] = (chunk.at(-1) ?? 0) ^ 1
       isDamaging = false
       far.write(chunk)
@@ -437,7 +437,7 @@ async function recordHandshake(): Promise<Uint8Array> {
   const [host, port] = node.address.split(':')
   const proxy = createServer((near) => {
     const far = connect(Number(port), host)
-    near.on('data', (chunk) => {
+    near.on('data', (chunk: Buffer) => {
       chunks.push(chunk)
       far.write(chunk)
     })

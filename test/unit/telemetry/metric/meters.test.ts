@@ -5,8 +5,8 @@ import { allocateMeters, readMeters, SERIES_LIMIT } from '../../../../src/teleme
 import { Meters, OTHER } from '../../../../src/telemetry/metric/meters.ts'
 
 describe('the buckets of histograms', () => {
-  test('each duration from 0.1 ms to 10 minutes falls into a bucket whose upper bound is twice its lower one', () => {
-    fc.assert(
+  test('each duration from 0.1 ms to 10 minutes falls into a bucket whose upper bound is twice its lower one', async () => {
+    await fc.assert(
       fc.property(fc.double({ min: 0.1, max: 600_000, noNaN: true }), (duration) => {
         const bucket = bucketOf(duration)
         const seconds = duration / 1000

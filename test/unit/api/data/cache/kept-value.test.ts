@@ -13,7 +13,7 @@ function objectsIn(value: unknown, met = new Set<object>()): Set<object> {
   return met
 }
 
-test('each copy equals the decoded value, and shares no object with another copy', () => {
+test('each copy equals the decoded value, and shares no object with another copy', async () => {
   // The codec refuses this name, so no cache gets it.
   const key = fc.string().filter((name) => name !== '__proto__')
   const values = fc.anything({ key, withDate: true, withMap: true, withSet: true, withSparseArray: true, maxDepth: 3 })
@@ -25,7 +25,7 @@ test('each copy equals the decoded value, and shares no object with another copy
     const mine = objectsIn(one)
     expect([...objectsIn(other)].filter((object) => mine.has(object))).toEqual([])
   }
-  fc.assert(fc.property(values, check), { numRuns: 60 })
+  await fc.assert(fc.property(values, check), { numRuns: 60 })
 })
 
 test('a copy keeps shared references and cycles', () => {

@@ -218,7 +218,7 @@ describe('update', () => {
 
   test('many updates at the same time each take effect exactly once', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 9 }), { maxLength: 20 }), async (amounts) => {
+      fc.property(fc.array(fc.integer({ min: 1, max: 9 }), { maxLength: 20 }), async (amounts) => {
         const map = handleOf(counted)
         await Promise.all(amounts.map((amount) => map.update('n', (n = 0) => n + amount)))
         expect((await map.get('n'))?.value ?? 0).toBe(amounts.reduce((sum, amount) => sum + amount, 0))

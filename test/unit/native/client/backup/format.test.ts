@@ -41,16 +41,16 @@ const backups = fc
   .map((parts): readonly BackupBlock[] => [{ type: 'header', ...HEADER }, ...parts, { type: 'ending', parts: [1, 2] }])
 
 describe('the format of backups', () => {
-  test('a backup that is read in chunks of any length has the blocks that were written', () => {
-    fc.assert(
+  test('a backup that is read in chunks of any length has the blocks that were written', async () => {
+    await fc.assert(
       fc.property(backups, fc.integer({ min: 1, max: 200 }), (blocks, chunk) => {
         expect(read(bytesOf(blocks), chunk)).toEqual(blocks)
       }),
     )
   })
 
-  test('a backup with a changed byte, or without its end, is refused with a coded error', () => {
-    fc.assert(
+  test('a backup with a changed byte, or without its end, is refused with a coded error', async () => {
+    await fc.assert(
       fc.property(backups, fc.nat(), fc.integer({ min: 1, max: 255 }), fc.boolean(), (blocks, place, change, isCut) => {
         const bytes = bytesOf(blocks)
         const at = place % bytes.length

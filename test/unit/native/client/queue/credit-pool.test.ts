@@ -22,8 +22,8 @@ class Shard implements CreditHolder {
 
 const shard = fc.record({ credit: fc.nat(20), unsettled: fc.nat(20) })
 
-test('when a client takes back all or half of the unused credit of a node, the shards of this node may send fewer messages', () => {
-  fc.assert(
+test('when a client takes back all or half of the unused credit of a node, the shards of this node may send fewer messages', async () => {
+  await fc.assert(
     fc.property(fc.array(shard, { maxLength: 6 }), fc.constantFrom('all', 'half'), (sizes, part) => {
       const pool = new CreditPool(0)
       const shards = sizes.map(({ credit, unsettled }) => new Shard(pool, credit, unsettled))

@@ -13,9 +13,9 @@ function addTo(table: RequestTable): Operation<unknown> {
 }
 
 describe('a request table', () => {
-  test('a request table finds exactly the operations under way, in whatever order they begin and end', () => {
+  test('a request table finds exactly the operations under way, in whatever order they begin and end', async () => {
     const steps = fc.array(fc.oneof(fc.constant('add' as const), fc.nat(2000)), { maxLength: 3000 })
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const table = new RequestTable()
         const model = new Map<number, Operation<unknown>>()

@@ -18,8 +18,8 @@ describe('a key hash', () => {
     ])
   })
 
-  test('a key hash depends on the bytes of the key, not on their position in a buffer', () => {
-    fc.assert(
+  test('a key hash depends on the bytes of the key, not on their position in a buffer', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 20 }), fc.nat(5), secret, (bytes, before, key) => {
         const hash = new KeyHash(key)
         const amid = new Uint8Array(before + bytes.length + 3).fill(1)

@@ -93,12 +93,12 @@ describe('a key index', () => {
   test.each(kinds)(
     'after any insertions and removals, a key index has the same keys as a sorted set, for keys that are %s',
     { tags: 'long' },
-    (_, textOf) => {
+    async (_, textOf) => {
       const spans = fc.array(fc.tuple(fc.nat(2000), fc.nat(1200), fc.constantFrom(1, 7, 1201)), {
         minLength: 1,
         maxLength: 7,
       })
-      fc.assert(
+      await fc.assert(
         fc.property(spans, fc.nat(9999), (toggled, from) => {
           const texts = new Texts()
           const model = new Set<string>()

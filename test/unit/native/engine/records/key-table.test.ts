@@ -47,9 +47,9 @@ describe('a key table', () => {
   test.each(hashes)(
     'a key table finds exactly the keys that were added and not removed, with hashes that are %s',
     { tags: 'long' },
-    (_, hashOf) => {
+    async (_, hashOf) => {
       const spans = fc.array(fc.tuple(fc.nat(600), fc.nat(400)), { minLength: 1, maxLength: 8 })
-      fc.assert(
+      await fc.assert(
         fc.property(spans, (toggled) => {
           const texts = new Texts(hashOf)
           const model = new Set<string>()

@@ -16,10 +16,10 @@ const step = fc.record({
   value: fc.integer(),
 })
 
-test('rows and their copies keep their own numbers, wherever their pages are', { tags: 'long' }, () => {
+test('rows and their copies keep their own numbers, wherever their pages are', { tags: 'long' }, async () => {
   const check = ({ rows, model }: { rows: Rows; model: Map<number, number> }, row: number): void =>
     expect([rows.double(row, 0), rows.word(row, 5)]).toEqual([(model.get(row) ?? 0) * 2 ** 20, model.get(row) ?? 0])
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
       const cold = new MemoryCold()
       const first = { rows: new Rows(ROW_WORDS, cold), model: new Map<number, number>() }
@@ -75,7 +75,7 @@ test('unchanged pages leave the memory while the disk is full, even if changed p
   expect(firsts.map((row) => rows.word(row, 0))).toEqual([1, 2, 1, 2, 1, 2])
 })
 
-test('the fields of a record share its words, and do not change each other', () => {
+test('the fields of a record share its words, and do not change each other', async () => {
   const fields = fc.record({
     revision: fc.maxSafeNat(),
     keyLength: fc.nat(2 ** 15 - 1),
@@ -85,7 +85,7 @@ test('the fields of a record share its words, and do not change each other', () 
   })
   const records = new RecordStore()
   const record = records.add()
-  fc.assert(
+  await fc.assert(
     fc.property(fields, fc.shuffledSubarray([0, 1, 2, 3], { minLength: 4 }), (wanted, order) => {
       const setters = [
         () => records.setRevision(record, wanted.revision),

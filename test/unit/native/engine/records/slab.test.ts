@@ -4,8 +4,8 @@ import { SlotSet } from '../../../../../src/native/engine/records/slab.ts'
 
 const SLOTS = 100
 
-test('a set of slots has exactly those that were added and not taken, and gives out the lowest first', () => {
-  fc.assert(
+test('a set of slots has exactly those that were added and not taken, and gives out the lowest first', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat(SLOTS - 1), { freq: 3 }), { maxLength: 300, size: 'max' }), (steps) => {
       const set = new SlotSet(SLOTS)
       const taken: (number | undefined)[][] = []

@@ -33,8 +33,8 @@ function countReads(): { reads: number } {
 }
 
 describe('ValueArena', () => {
-  test('a value arena keeps each value unchanged until it is freed', () => {
-    fc.assert(
+  test('a value arena keeps each value unchanged until it is freed', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const cold = new MemoryCold()
         const arena = new ValueArena(cold)

@@ -140,8 +140,8 @@ const preparation = [granting(1), granting(2), granting(3), acquiring('l', 1), a
 testRuns(
   'a transaction happens completely or not at all, and only once, also on a restored replica',
   150,
-  (numRuns) => {
-    fc.assert(
+  async (numRuns) => {
+    await fc.assert(
       fc.property(fc.array(parts, { maxLength: 12 }), fc.nat(12), (transactions, cut) => {
         const shard = new Shard()
         let copy = new Shard()
@@ -170,8 +170,8 @@ testRuns(
   },
 )
 
-test('if a transaction is committed, each of its commands has been executed, and otherwise none', () => {
-  fc.assert(
+test('if a transaction is committed, each of its commands has been executed, and otherwise none', async () => {
+  await fc.assert(
     fc.property(
       fc.uniqueArray(fc.string({ minLength: 1, maxLength: 3 }), { maxLength: 20 }),
       fc.nat(20),

@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest'
 import { hashBytes, hashText, PrefixedHash } from '../../../../../src/base/binary/hash.ts'
 import { HashSharding } from '../../../../../src/native/format/sharding/hash.ts'
 
-test('a text has the hash of its bytes, also if it is hashed after a prefix', () => {
+test('a text has the hash of its bytes, also if it is hashed after a prefix', async () => {
   const text = fc.oneof(fc.string(), fc.string({ unit: 'grapheme' }))
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (prefix, rest) => {
       const expected = hashBytes(new TextEncoder().encode(prefix + rest))
       expect([hashText(prefix + rest), new PrefixedHash(prefix).of(rest)]).toEqual([expected, expected])

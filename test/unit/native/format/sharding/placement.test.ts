@@ -18,8 +18,8 @@ describe('replicaCount', () => {
 })
 
 describe('place', () => {
-  test('every group has distinct replicas, one of which leads', { tags: 'long' }, () => {
-    fc.assert(
+  test('every group has distinct replicas, one of which leads', { tags: 'long' }, async () => {
+    await fc.assert(
       fc.property(sizes, ([groups, nodes]) => {
         for (const { replicas, leader } of place(groupsOf(groups), nodesOf(nodes))) {
           expect(new Set(replicas).size).toBe(replicaCount(nodes))
@@ -29,8 +29,8 @@ describe('place', () => {
     )
   })
 
-  test('if every node has a replica of each group, the nodes lead equally many groups, give or take one', () => {
-    fc.assert(
+  test('if every node has a replica of each group, the nodes lead equally many groups, give or take one', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 64 }), (groups) => {
         const nodes = nodesOf(3)
         const placed = place(groupsOf(groups), nodes)
@@ -40,8 +40,8 @@ describe('place', () => {
     )
   })
 
-  test('no node leads two more groups than another node that could lead one of them', () => {
-    fc.assert(
+  test('no node leads two more groups than another node that could lead one of them', async () => {
+    await fc.assert(
       fc.property(sizes, ([groups, count]) => {
         const placed = place(groupsOf(groups), nodesOf(count))
         for (const { replicas, leader } of placed) {
@@ -59,12 +59,12 @@ describe('place', () => {
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1)
   })
 
-  test('placements do not depend on the order of the nodes', () => {
-    fc.assert(
-      fc.property(sizes, fc.infiniteStream(fc.nat()), ([groups, count], shuffle) => {
+  test('placements do not depend on the order of the nodes', async () => {
+    await fc.assert(
+      fc.property(sizes, fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }), ([groups, count], shuffle) => {
         const nodes = nodesOf(count)
         const shuffled = nodes
-          .map((node) => ({ node, at: shuffle.next().value }))
+          .map((node) => ({ node, at: shuffle.next().value ?? 0 }))
           .sort((a, b) => a.at - b.at)
           .map(({ node }) => node)
         expect(place(groupsOf(groups), shuffled)).toEqual(place(groupsOf(groups), nodes))
@@ -72,8 +72,8 @@ describe('place', () => {
     )
   })
 
-  test('a node that joins moves only the replicas that it takes over', () => {
-    fc.assert(
+  test('a node that joins moves only the replicas that it takes over', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 64 }), fc.integer({ min: 3, max: 12 }), (groups, count) => {
         const nodes = nodesOf(count + 1)
         const newcomer = nodes[count]

@@ -18,8 +18,8 @@ describe('a shard map', () => {
     expect(shardsByGroup(map).get(4 as GroupId)).toEqual([3])
   })
 
-  test('a shard map is decoded as it was encoded', () => {
-    fc.assert(
+  test('a shard map is decoded as it was encoded', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 40 }),
         fc.integer({ min: 1, max: 40 }),
@@ -32,9 +32,9 @@ describe('a shard map', () => {
     )
   })
 
-  test('damaged bytes of a shard map give DATA_DAMAGED or a valid map, never another error', () => {
+  test('damaged bytes of a shard map give DATA_DAMAGED or a valid map, never another error', async () => {
     const bytes = encodeShardMap(createShardMap({ shards: 4 }, nodes))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.integer({ min: 0, max: 255 }), fc.nat(9), (at, value, cut) => {
         const damaged = bytes.slice(0, bytes.length - cut)
         if (at < damaged.length) damaged[at] = value

@@ -28,25 +28,27 @@ function isEven(replicas: readonly NodeId[], { nodes, zones }: Layout): boolean 
   })
 }
 
-test('the replicas of each group are spread as evenly as the zones allow', { tags: 'long' }, () => {
+test('the replicas of each group are spread as evenly as the zones allow', { tags: 'long' }, async () => {
   const property = fc.property(layouts(5, 64), copies, (layout, count) => {
     const placed = place(groupsOf(8), layout.nodes, { count, zones: layout.zones })
     return placed.every(({ replicas }) => new Set(replicas).size === count && isEven(replicas, layout))
   })
-  expect(fc.check(property, RUNS)).toMatchObject({ failed: false })
+  await fc.assert(property, RUNS)
 })
 
-test('a node that joins a zone takes replicas, and no replica moves between other nodes', { tags: 'long' }, () => {
+test('a node that joins a zone takes replicas, and no replica moves between other nodes', {
+  tags: 'long',
+}, async () => {
   const property = fc.property(layouts(6, 30), copies, ({ nodes, zones }, count) => {
     const before = place(groupsOf(8), nodes.slice(1), { count, zones })
     return place(groupsOf(8), nodes, { count, zones }).every(({ replicas }, at) =>
       replicas.every((node) => node === nodes[0] || before[at]?.replicas.includes(node)),
     )
   })
-  expect(fc.check(property, RUNS)).toMatchObject({ failed: false })
+  await fc.assert(property, RUNS)
 })
 
-test('a group goes to nodes that are fit before it goes to another zone', { tags: 'long' }, () => {
+test('a group goes to nodes that are fit before it goes to another zone', { tags: 'long' }, async () => {
   const property = fc.property(layouts(5, 12), fc.nat(12), ({ nodes, zones }, fitting) => {
     const fit = nodes.slice(0, fitting)
     return place(groupsOf(4), nodes, { count: 3, zones, isFit: (node) => fit.includes(node) }).every(({ replicas }) =>
@@ -55,7 +57,7 @@ test('a group goes to nodes that are fit before it goes to another zone', { tags
         : new Set(replicas).size === 3 && fit.every((node) => replicas.includes(node)),
     )
   })
-  expect(fc.check(property, RUNS)).toMatchObject({ failed: false })
+  await fc.assert(property, RUNS)
 })
 
 test('the home of a tenant leads its shard, and the other replicas are in the other zones', () => {
@@ -94,7 +96,7 @@ test('three nodes vote instead of five only if the three survive the loss of any
   expect(chosen('a1 a2 a3 b1 b2 b3')).toBe('a1 a2 a3 b1 b2')
 })
 
-test('the chosen voters survive the loss of any of three or more zones, and stay chosen', () => {
+test('the chosen voters survive the loss of any of three or more zones, and stay chosen', async () => {
   const property = fc.property(layouts(5, 20), ({ nodes, zones }) => {
     const voters = chooseVoters(nodes, zones, { most: 5, least: 3 })
     const again = chooseVoters([...new Set([...voters.toReversed(), ...nodes])], zones, { most: 5, least: 3 })
@@ -105,7 +107,7 @@ test('the chosen voters survive the loss of any of three or more zones, and stay
       again.every((node) => voters.includes(node))
     )
   })
-  expect(fc.check(property)).toMatchObject({ failed: false })
+  await fc.assert(property)
 })
 
 test('a later shard map still says where its groups began, by the zones that the founders had', () => {

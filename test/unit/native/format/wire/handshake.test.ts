@@ -205,8 +205,8 @@ describe('a handshake while the cluster changes its secret', () => {
 describe('a handshake with malformed or forged frames', () => {
   const bytes = fc.uint8Array({ maxLength: 200 })
 
-  test('random bytes end a handshake without an answer', () => {
-    fc.assert(
+  test('random bytes end a handshake without an answer', async () => {
+    await fc.assert(
       fc.property(bytes, fc.constantFrom('dialer' as const, 'listener' as const), (frame, side) => {
         const step = new Handshake(side, peer('b', { secret }), crypto).receive(frame)
         expect(step.type).toBe('refused')
@@ -215,10 +215,10 @@ describe('a handshake with malformed or forged frames', () => {
     )
   })
 
-  test('a listener with a secret never accepts a recorded handshake, however its bytes are changed', () => {
+  test('a listener with a secret never accepts a recorded handshake, however its bytes are changed', async () => {
     const { toListener } = meet(peer('a', { secret }), peer('b', { secret }))
     const flips = fc.array(fc.record({ frame: fc.nat(1), at: fc.nat(200), to: fc.nat(255) }), { maxLength: 4 })
-    fc.assert(
+    await fc.assert(
       fc.property(flips, bytes, (mutations, extra) => {
         const frames = [...toListener.map((frame) => frame.slice()), extra]
         for (const { frame, at, to } of mutations) frames[frame]?.set([to], at % (frames[frame]?.length ?? 1))

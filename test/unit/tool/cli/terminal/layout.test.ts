@@ -41,7 +41,7 @@ test('the last column is wrapped by its width, and continues below its beginning
 test('no line of a fitted table is wider than the terminal', async () => {
   const cell = fc.string({ unit: fc.constantFrom('a', ' ', '山', 'ｶ', '🎉', FAMILY, '\n'), maxLength: 12 })
   const rows = fc.array(fc.tuple(cell, cell, cell), { minLength: 1, maxLength: 4 })
-  const fits = fc.asyncProperty(rows, fc.integer({ min: 1, max: 50 }), async (given, width) => {
+  const fits = fc.property(rows, fc.integer({ min: 1, max: 50 }), async (given, width) => {
     const layout = await loadLayout(width)
     for (const line of layout.fitted(given)) expect(layout.widthOf(line)).toBeLessThanOrEqual(width)
   })

@@ -79,9 +79,9 @@ describe('a delay of 30 s', () => {
     },
   )
 
-  test("a delay of 30 s takes 30 s however the wall clock jumps, and the leader's time never goes back", () => {
+  test("a delay of 30 s takes 30 s however the wall clock jumps, and the leader's time never goes back", async () => {
     const steps = fc.array(fc.record({ at: fc.nat(30_000), by: fc.integer({ min: -2 * HOUR, max: 2 * HOUR }) }))
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (plan) => {
         const computer = new Computer(5)
         const time = leading(computer)
@@ -215,8 +215,8 @@ describe('the wall clock of a single node', () => {
   })
 })
 
-test("`when` returns the moment at which the leader's time reaches a due time", () => {
-  fc.assert(
+test("`when` returns the moment at which the leader's time reaches a due time", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 40 * HOUR }), fc.integer({ min: -HOUR, max: 1000 }), (length, step) => {
       const computer = new Computer(5)
       const time = leading(computer)

@@ -18,12 +18,12 @@ function viewOf([own = 0, ...peers]: readonly (number | undefined)[]): MajorityC
 
 const boundsOf = (majority: MajorityClock): number[] => [majority.earliest(NOW) - TRUE, majority.latest(NOW) - TRUE]
 
-test('the true time is within the bounds whenever a majority of the clocks is right, whichever are heard', () => {
+test('the true time is within the bounds whenever a majority of the clocks is right, whichever are heard', async () => {
   const clocks = fc.array(fc.record({ error: fc.oneof(fc.constant(0), fc.integer()), isHeard: fc.boolean() }), {
     minLength: 1,
     maxLength: 7,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(clocks, (all) => {
       fc.pre(all.filter(({ error }) => error === 0).length > all.length / 2)
       const [earliest, latest] = boundsOf(

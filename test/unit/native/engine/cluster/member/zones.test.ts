@@ -43,7 +43,7 @@ describe('a move of replicas between zones', () => {
 
   test('each move ends, and puts no larger part of the votes into one zone than at its start or end', {
     tags: 'long',
-  }, () => {
+  }, async () => {
     const moves = layouts(5, 12).chain((layout) => {
       const some = (maxLength: number) => fc.shuffledSubarray([...layout.nodes], { minLength: 1, maxLength })
       const order = fc.shuffledSubarray([...layout.nodes], { minLength: layout.nodes.length })
@@ -61,7 +61,7 @@ describe('a move of replicas between zones', () => {
       }
       return isSettled(present, wanted)
     })
-    expect(fc.check(property, { numRuns: 2000 })).toMatchObject({ failed: false })
+    await fc.assert(property, { numRuns: 2000 })
   })
 })
 

@@ -55,8 +55,8 @@ const step = fc.record({
   count: fc.integer({ min: 1, max: 9 }),
 })
 
-test('a consumer never has more unsettled messages than its credit allows, and no message waits while credit is left', () => {
-  fc.assert(
+test('a consumer never has more unsettled messages than its credit allows, and no message waits while credit is left', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
       const creditWindow = new CreditWindow()
       const shards = Array.from({ length: SHARDS }, () => new Shard(creditWindow, 2))
@@ -78,8 +78,8 @@ test('a consumer never has more unsettled messages than its credit allows, and n
   )
 })
 
-test('shards that always have messages get equal parts of the credit of a consumer', () => {
-  fc.assert(
+test('shards that always have messages get equal parts of the credit of a consumer', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(SHARDS - 1), { minLength: 40, maxLength: 80 }), (order) => {
       const creditWindow = new CreditWindow()
       const shards = Array.from({ length: SHARDS }, (_, at) => new Shard(creditWindow, at === 0 ? 3 : 0))
@@ -114,9 +114,9 @@ test('if the stream that should tell a consumer of waiting messages ends, anothe
   expect(second.hasToldLast).toBe(true)
 })
 
-test('the last word to a client is that no message waits, also if its credit crosses a request for more', () => {
+test('the last word to a client is that no message waits, also if its credit crosses a request for more', async () => {
   const lastWords: boolean[] = []
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
       const creditWindow = new CreditWindow()
       const shard = new Shard(creditWindow, 2)

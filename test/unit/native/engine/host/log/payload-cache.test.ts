@@ -21,8 +21,8 @@ const step = fc.record({
 })
 
 describe('PayloadCache', () => {
-  testRuns('payloads in the cache of the log stay unchanged while others leave the cache', 40, (numRuns) => {
-    fc.assert(
+  testRuns('payloads in the cache of the log stay unchanged while others leave the cache', 40, async (numRuns) => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const content = new LogContent(LIMIT)
         const marks = new Map<string, number>()

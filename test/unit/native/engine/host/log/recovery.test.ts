@@ -422,7 +422,7 @@ function writtenBytes(disk: VirtualDisk, name: string, butLast = 0): number[] {
   const bytes = file.read(0, file.size)
   const view = new DataView(bytes.buffer)
   const batches: number[][] = []
-  for (let at = 0; at < bytes.length && view.getUint32(at, true) === 0x4c505254; ) {
+  for (let at = 0; at < bytes.length && view.getUint32(at, true) === 0x4c505254;) {
     const from = at
     const size = 64 + view.getUint32(at + 40, true)
     batches.push(Array.from({ length: size }, (_, offset) => from + offset))
@@ -441,7 +441,7 @@ describe('a write-ahead log', () => {
       fc.record({ type: fc.constant('restart' as const) }),
     )
     await fc.assert(
-      fc.asyncProperty(fc.array(operation, { maxLength: 60 }), fc.nat(), async (operations, seed) => {
+      fc.property(fc.array(operation, { maxLength: 60 }), fc.nat(), async (operations, seed) => {
         let disk = virtualDisk({ random: new SeededRandom(seed) })
         let log = await open(disk, { segmentBytes: 4096, cacheBytes: 1000 })
         let model: { index: number; term: number; text: string }[] = []

@@ -92,10 +92,10 @@ describe('a map', () => {
     expect(page('e', 2)).toEqual([])
   })
 
-  test('a map is scanned page by page in the order of UTF-8 bytes, in both directions', () => {
+  test('a map is scanned page by page in the order of UTF-8 bytes, in both directions', async () => {
     const keys = fc.uniqueArray(fc.string({ unit: 'grapheme', maxLength: 4 }), { maxLength: 30 })
     const page = fc.integer({ min: 1, max: 7 })
-    fc.assert(
+    await fc.assert(
       fc.property(keys, fc.string({ maxLength: 1 }), fc.string({ maxLength: 1 }), page, (all, low, high, limit) => {
         const shard = new Shard()
         apply(shard, 1, ...all.map((key, at) => setting(key, at)))

@@ -86,8 +86,8 @@ class Pair {
 describe('a memtable', () => {
   test('a memtable behaves like a sorted map, in memory and on disk, and its frozen copies do not change with it', {
     tags: 'long',
-  }, () => {
-    fc.assert(
+  }, async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 60 }),
         fc.nat(7),
@@ -136,8 +136,8 @@ describe('a memtable', () => {
     expect(table.read(colliding('c'), value)).toBe(NONE)
   })
 
-  test('a memtable frees a value once neither it nor a frozen copy needs the value', () => {
-    fc.assert(
+  test('a memtable frees a value once neither it nor a frozen copy needs the value', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const pair = new Pair()
         steps.forEach((now, at) => {

@@ -56,8 +56,8 @@ function checkLock(shard: Shard, name: string, newest: number): number {
 testRuns(
   'a semaphore grants no permit twice, fencing tokens only grow, and no caller waits while enough permits are free',
   50,
-  (numRuns) => {
-    fc.assert(
+  async (numRuns) => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 1, max: 3000 }), command), { minLength: 20, maxLength: 80, size: 'max' }),
         fc.nat(4),

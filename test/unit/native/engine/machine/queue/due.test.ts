@@ -4,9 +4,9 @@ import { DueHeap } from '../../../../../../src/native/engine/machine/queue/due.t
 
 test('messages that are due at the same time are delivered in the order of their ids, whatever was added and removed before', {
   tags: 'long',
-}, () => {
+}, async () => {
   const change = fc.record({ slot: fc.nat(29), at: fc.oneof(fc.nat(10), fc.constant(Number.POSITIVE_INFINITY)) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 200, size: 'max' }), (changes) => {
       const heap = new DueHeap((slot) => (slot * 7) % 30)
       const model = new Map<number, number>()

@@ -3,9 +3,9 @@ import { assert, expect } from 'vitest'
 import { IdList } from '../../../../../../src/native/engine/machine/queue/ids.ts'
 import { testRuns } from '../../../../../seeds.ts'
 
-testRuns('a list of message ids is always sorted, in whatever order ids are added and removed', 50, (numRuns) => {
+testRuns('a list of message ids is always sorted, in whatever order ids are added and removed', 50, async (numRuns) => {
   const change = fc.record({ id: fc.integer({ min: 1, max: 3000 }), isRemoval: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.nat(2500),
       fc.array(change, { maxLength: 1500, size: 'max' }),

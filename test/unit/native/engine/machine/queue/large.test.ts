@@ -70,8 +70,8 @@ function fetched(shard: Shard, length: number, id = UPLOAD): Uint8Array | undefi
 const piecesOf = (machine: TestShard): readonly Piece[] => [...machine.shard.pieces()]
 
 describe('a large payload', () => {
-  test('a large payload can be fetched once all its pieces have arrived, in any order', { tags: 'long' }, () => {
-    fc.assert(
+  test('a large payload can be fetched once all its pieces have arrived, in any order', { tags: 'long' }, async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 60 }), fc.array(fc.nat(5), { maxLength: 12 }), (length, before) => {
         const machine = new TestShard()
         const payload = content(length)

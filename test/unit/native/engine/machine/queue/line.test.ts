@@ -4,9 +4,9 @@ import { Lines } from '../../../../../../src/native/engine/machine/queue/line.ts
 
 test('the first item of the list is the one with the lowest rank, in whatever order items were added', {
   tags: 'long',
-}, () => {
+}, async () => {
   const change = fc.record({ node: fc.nat(29), rank: fc.nat(1000), line: fc.nat(2) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 200, size: 'max' }), (changes) => {
       const lines = new Lines()
       lines.growLines(1)

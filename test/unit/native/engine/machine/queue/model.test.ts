@@ -194,8 +194,8 @@ for (const order of ['key', 'none'] as const)
   testRuns(
     `a queue with order ${order} behaves like a simple model of a queue, even while consumers have messages, and on restored replicas`,
     200,
-    (numRuns) => {
-      fc.assert(
+    async (numRuns) => {
+      await fc.assert(
         fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
           const trial = new Trial(order)
           for (const one of steps) {

@@ -436,7 +436,7 @@ describe('a transaction', () => {
 })
 
 describe('malformed input', () => {
-  testRuns('a shard answers malformed commands for queues, and can be restored afterwards', 300, (numRuns) => {
+  testRuns('a shard answers malformed commands for queues, and can be restored afterwards', 300, async (numRuns) => {
     const name = { queue: QUEUE, id: 1000 * 1000 }
     const valid = [
       sending('a', { key: 'k', deduplication: 'd', mode: 'requeue', due: 1000, expires: 5000 }),
@@ -457,7 +457,7 @@ describe('malformed input', () => {
         if (isDamaged) damaged[at % damaged.length] = value
         return damaged
       })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(hostile, { maxLength: 12 }), (commands) => {
         const shard = new Shard()
         const replies = apply(shard, 1_000_000, sending('first'), ...commands)
@@ -472,11 +472,11 @@ describe('malformed input', () => {
     )
   })
 
-  test('a shard answers a malformed query for a queue with an error, and continues to work', () => {
+  test('a shard answers a malformed query for a queue with an error, and continues to work', async () => {
     const machine = machineOf()
     machine.send('a')
     const query = (kind: number, rest: Uint8Array) => machine.shard.query(Uint8Array.of(kind, ...rest))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 64, max: 95 }), fc.uint8Array({ maxLength: 40 }), (kind, rest) => {
         expect(['ok', 'absent', 'malformed', 'unsupported']).toContain(decodeCommandReply(query(kind, rest)).status)
       }),

@@ -335,8 +335,8 @@ describe('any sequence of advances', () => {
     leaps: fc.array(fc.nat(39), { maxLength: 3 }),
   })
 
-  test('each due time fires at most once, and exactly once with `missed: all`, also on a restored replica', () => {
-    fc.assert(
+  test('each due time fires at most once, and exactly once with `missed: all`, also on a restored replica', async () => {
+    await fc.assert(
       fc.property(gaps, rules, (steps, { interval, missed, leaps }) => {
         const { table, services } = begin()
         let replica = table

@@ -193,9 +193,9 @@ describe('a relayed command', () => {
 testRuns(
   'commands from another shard are executed once and in order, even if copies of them arrive in any order',
   50,
-  (numRuns) => {
+  async (numRuns) => {
     const deliveries = fc.array(fc.nat(9), { maxLength: 60 })
-    fc.assert(
+    await fc.assert(
       fc.property(deliveries, fc.nat(60), (arriving, cut) => {
         let source = new Shard()
         let target = new Shard()
@@ -323,14 +323,14 @@ describe('from level 3 on', () => {
   testRuns(
     'once all nodes support command level 3, commands from another shard are executed once and in order, even if copies arrive late',
     100,
-    (numRuns) => {
+    async (numRuns) => {
       const step = fc.oneof(
         fc.record({ type: fc.constant('send' as const), queue: fc.constantFrom('a', 'b', 'c') }),
         fc.record({ type: fc.constant('carry' as const), limit: fc.integer({ min: 1, max: 3 }) }),
         fc.record({ type: fc.constant('repeat' as const), which: fc.nat() }),
         fc.record({ type: fc.constant('restore' as const) }),
       )
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
           const pair = new Pair()
           const sent: Record<string, string[]> = { a: [], b: [], c: [] }

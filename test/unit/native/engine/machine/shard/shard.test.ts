@@ -16,7 +16,7 @@ import { apply, batchOf, bytes, deleting, from, resolving, setting } from '../op
 describe('input from clients', () => {
   test('a shard answers malformed commands in a log entry with an error, and executes the valid ones beside them', {
     tags: 'long',
-  }, () => {
+  }, async () => {
     const valid = [setting('a', 1, from(9, 1)), deleting('a', from(9, 2)), resolving(9, 1)]
     // This session differs from 9 in two bytes, so no damaged command belongs to it.
     const untouched = setting('untouched', 1, from(0x7777, 1))
@@ -28,7 +28,7 @@ describe('input from clients', () => {
         return damaged
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(hostile, { maxLength: 5 }), (commands) => {
         const shard = new Shard()
         const replies = apply(shard, 10, ...commands, untouched)
@@ -41,13 +41,13 @@ describe('input from clients', () => {
     )
   })
 
-  test('a shard answers each malformed query, and never throws', () => {
+  test('a shard answers each malformed query, and never throws', async () => {
     const shard = new Shard()
     apply(shard, 1, setting('a', 1))
     const query = bytes((writer) =>
       encodeScan(writer, { map: 'm', from: '', until: '', reverse: false, limit: 1, byteLimit: 1 }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(query.length - 1), fc.integer({ min: 0, max: 255 }), fc.nat(5), (at, value, cut) => {
         const damaged = query.slice(0, query.length - cut)
         if (at < damaged.length) damaged[at] = value
@@ -56,9 +56,9 @@ describe('input from clients', () => {
     )
   })
 
-  test('a log entry with damaged bytes does not make a shard throw an exception', () => {
+  test('a log entry with damaged bytes does not make a shard throw an exception', async () => {
     const entry = batchOf(10, [setting('a', 1), setting('b', 2)])
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: entry.length - 1 }),
         fc.integer({ min: 0, max: 255 }),
@@ -111,7 +111,7 @@ describe('input from clients', () => {
 
 test('replicas that apply the same entries are equal, even if one was restored from a snapshot', {
   tags: 'long',
-}, () => {
+}, async () => {
   const command = fc.oneof(
     fc.tuple(
       fc.constantFrom('a', 'b', 'c'),
@@ -120,7 +120,7 @@ test('replicas that apply the same entries are equal, even if one was restored f
       fc.integer({ min: 1, max: 30 }),
     ),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(command, { maxLength: 5 }), { maxLength: 20 }), fc.nat(20), (batches, at) => {
       const entries = batches.map((batch, turn) =>
         batchOf(

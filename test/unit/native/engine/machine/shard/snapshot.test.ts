@@ -14,8 +14,8 @@ describe('a frozen state', () => {
 
   test("a frozen copy of a shard's state does not change while the shard goes on, and an equal shard can be restored from it", {
     tags: 'long',
-  }, () => {
-    fc.assert(
+  }, async () => {
+    await fc.assert(
       fc.property(operations, operations, operations, (before, between, after) => {
         const shard = new Shard()
         const copies: [Shard, unknown, number][] = []
@@ -146,14 +146,14 @@ describe('a frozen state', () => {
     expect(copy.digest()).toBe(shard.digest())
   })
 
-  test('a snapshot can be read in chunks cut anywhere, and is refused if any byte is damaged', () => {
+  test('a snapshot can be read in chunks cut anywhere, and is refused if any byte is damaged', async () => {
     const shard = new Shard()
     apply(shard, 10, setting('a', 1, from(9, 1)), setting('b', 2, from(9, 2)), setting('c', 3, from(8, 1)))
     const whole = Uint8Array.from([...shard.freeze().chunks()].flatMap((chunk) => [...chunk]))
     const single = new Shard()
     single.restore(Array.from(whole, (byte) => Uint8Array.of(byte)))
     expect(single.digest()).toBe(shard.digest())
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(whole.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
         const damaged = whole.slice()
         damaged[at] = (whole[at] ?? 0) ^ flip

@@ -37,7 +37,7 @@ const step = fc.record({
 testRuns(
   'a partition whose segments move to the cold store behaves like one in memory, and leaves nothing there',
   20,
-  (numRuns) => {
+  async (numRuns) => {
     let moved = 0
     const property = fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), fc.boolean(), (steps, compact) => {
       const store = new MemoryCold()
@@ -71,7 +71,7 @@ testRuns(
       both[1].log.discard()
       expect(store.blocks.size).toBe(0)
     })
-    fc.assert(property, { numRuns })
+    await fc.assert(property, { numRuns })
     expect(moved).toBeGreaterThan(0)
   },
 )
@@ -84,7 +84,7 @@ test('a reader of a cold partition loads only a few segments at a time', () => {
   for (let time = 0; time < 100; time++) log.append(time, content.bytes.subarray(0, content.length))
   const moved = log.evict(Number.POSITIVE_INFINITY, store)
   expect(moved).toBeGreaterThan(5_000_000)
-  for (let offset = 0; offset < 100; ) offset = log.read(offset, 1).next
+  for (let offset = 0; offset < 100;) offset = log.read(offset, 1).next
   expect(log.evict(Number.POSITIVE_INFINITY, store)).toBeLessThan(moved / 5)
 })
 

@@ -85,7 +85,7 @@ class Members {
 
   /** All members yield what was revoked from them, until nothing is left to yield. */
   settle(): void {
-    for (let lease = this.yielding.find((yielder) => yielder > 0); lease !== undefined; ) {
+    for (let lease = this.yielding.find((yielder) => yielder > 0); lease !== undefined;) {
       this.yield(lease, this.generation)
       lease = this.yielding.find((yielder) => yielder > 0)
     }
@@ -305,8 +305,10 @@ describe('a consumer group whose members come, go and hang at random', () => {
     }
   }
 
-  test('a partition never has two readers at once, and in the end each partition has one', { tags: 'long' }, () => {
-    fc.assert(
+  test('a partition never has two readers at once, and in the end each partition has one', {
+    tags: 'long',
+  }, async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.integer({ min: 1, max: 9 }), (steps, partitions) => {
         const group = new Members()
         const readers = new Readers()

@@ -55,10 +55,10 @@ describe('a partition', () => {
     ])
   })
 
-  test('reading a partition returns whole records from any offset on, up to a limit of bytes', () => {
+  test('reading a partition returns whole records from any offset on, up to a limit of bytes', async () => {
     const topics = table()
     const sizes = fc.array(fc.oneof(fc.nat(300), fc.constantFrom(70_000, 200_000, 300_000)), { maxLength: 12 })
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, fc.nat(14), fc.nat(100_000), (lengths, from, limit) => {
         const before = offsetsOf(topics).next
         for (const length of lengths) publish(topics, 1, payload(length % 256, length))
@@ -160,9 +160,9 @@ describe('compaction', () => {
   testRuns(
     'compaction never removes the newest record of a key or a record without a key, and keeps the order',
     60,
-    (numRuns) => {
+    async (numRuns) => {
       const step = fc.record({ key: fc.constantFrom('', 'a', 'b', 'c', 'd'), length: fc.constantFrom(0, 1, 9_000) })
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(step, { minLength: 60, maxLength: 400 }), (steps) => {
           const topics = table()
           configure(topics, { compact: true })
@@ -276,7 +276,7 @@ describe('topics in a shard', () => {
 
   test('a shard answers malformed commands and queries for topics and schedules, and its state stays valid', {
     tags: 'long',
-  }, () => {
+  }, async () => {
     const bodies: ((writer: ByteWriter) => void)[] = [
       (writer) => encodePublish(writer, record('k')),
       (writer) => encodeCommit(writer, { topic: 't', group: 'g', lease: 0, partition: 1, offset: 2, generation: 3 }),
@@ -293,7 +293,7 @@ describe('topics in a shard', () => {
       value: fc.nat(255),
       isDamaged: fc.boolean(),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(hostile, { maxLength: 12 }), (list) => {
         const shard = new Shard()
         const commands = list.map(({ kind, body, at, value, isDamaged }) => {
@@ -333,8 +333,8 @@ describe('a frozen table of topics', () => {
     keepMs: fc.constantFrom(Number.POSITIVE_INFINITY, 50),
   })
 
-  test('a frozen copy of the topics does not change when they change, and topics that are restored from it behave the same', () => {
-    fc.assert(
+  test('a frozen copy of the topics does not change when they change, and topics that are restored from it behave the same', async () => {
+    await fc.assert(
       fc.property(settings, steps, steps, (rules, before, after) => {
         const first = table()
         configure(first, rules)

@@ -23,8 +23,8 @@ function nameOf(map: string, key: string): Name {
   return { bytes: writer.bytes, view: writer.view, start: 1, end: writer.length - 8, hash: 0 }
 }
 
-test('a copy of a name equals the name, unless any one of its bytes differs', { tags: 'long' }, () => {
-  fc.assert(
+test('a copy of a name equals the name, unless any one of its bytes differs', { tags: 'long' }, async () => {
+  await fc.assert(
     fc.property(texts, texts, (map, key) => {
       const name = nameOf(map, key)
       const copy = new DataView(new ArrayBuffer(name.end - name.start))
@@ -39,9 +39,9 @@ test('a copy of a name equals the name, unless any one of its bytes differs', { 
   )
 })
 
-testRuns('a damaged, cut or long name gives the same error as its two texts', 2000, (numRuns) => {
+testRuns('a damaged, cut or long name gives the same error as its two texts', 2000, async (numRuns) => {
   const damage = fc.record({ at: fc.nat(40), byte: fc.nat(255), cut: fc.nat(3), limit: fc.nat(200) })
-  fc.assert(
+  await fc.assert(
     fc.property(texts, texts, damage, (map, key, { at, byte, cut, limit }) => {
       const { bytes, start, end } = nameOf(map, key)
       bytes[at] = byte

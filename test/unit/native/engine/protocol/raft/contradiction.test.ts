@@ -117,8 +117,8 @@ describe('Raft with a peer that lies', () => {
   ])(
     'a %s of a Raft group keeps its invariants whatever a faulty peer sends, and a message that it refuses changes nothing',
     { tags: 'long' },
-    (_, make) => {
-      fc.assert(
+    async (_, make) => {
+      await fc.assert(
         fc.property(fc.array(fc.tuple(fc.constantFrom(b, c), message), { minLength: 1, maxLength: 12 }), (said) => {
           const raft = make()
           for (const [from, lie] of said) {

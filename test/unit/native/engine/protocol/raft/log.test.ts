@@ -58,8 +58,8 @@ function contentsOf({ slots }: Model): readonly unknown[] {
 }
 
 describe('RaftLog', () => {
-  test('a Raft log has the same contents as a plain list after any appends, truncations and compactions', () => {
-    fc.assert(
+  test('a Raft log has the same contents as a plain list after any appends, truncations and compactions', async () => {
+    await fc.assert(
       fc.property(fc.nat(1000), fc.array(operation, { maxLength: 60 }), (start, operations) => {
         const log = new RaftLog({ index: start, term: 1 }, [])
         const model: Model = { first: start, slots: [{ term: 1, size: 0 }] }
@@ -73,9 +73,9 @@ describe('RaftLog', () => {
     )
   })
 
-  test('`rangeEnd` of a Raft log returns the end of the longest range of entries that fits the limit, with at least one entry', () => {
+  test('`rangeEnd` of a Raft log returns the end of the longest range of entries that fits the limit, with at least one entry', async () => {
     const sizes = fc.array(fc.nat(20), { minLength: 1, maxLength: 100 })
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, fc.nat(99), fc.integer({ min: 1, max: 200 }), (all, at, limit) => {
         const log = new RaftLog(
           { index: 0, term: 0 },

@@ -26,8 +26,8 @@ describe('committedIndex', () => {
     expect(committedIndex(joint, (voter) => ({ a: 9, b: 9, c: 1, d: 4, e: 0 })[voter as string] ?? 0)).toBe(1)
   })
 
-  test('no index above the committed one is stored by a majority', () => {
-    fc.assert(
+  test('no index above the committed one is stored by a majority', async () => {
+    await fc.assert(
       fc.property(indexes, (reached) => {
         const voters = named(reached.length)
         const committed = committedIndex(
@@ -42,8 +42,8 @@ describe('committedIndex', () => {
     )
   })
 
-  test('while a Raft group changes its members, the committed index is the lower one of those of its two sets of voters', () => {
-    fc.assert(
+  test('while a Raft group changes its members, the committed index is the lower one of those of its two sets of voters', async () => {
+    await fc.assert(
       fc.property(indexes, indexes, (one, other) => {
         const incoming = named(one.length)
         const outgoing = other.map((_, at) => `m${at}` as NodeId)
@@ -70,8 +70,8 @@ describe('countVotes', () => {
     expect(countVotes(joint, (voter) => (voter < 'e' ? true : undefined))).toBe('won')
   })
 
-  test('once an election is decided, further votes do not change its result', () => {
-    fc.assert(
+  test('once an election is decided, further votes do not change its result', async () => {
+    await fc.assert(
       fc.property(answers, (votes) => {
         const voters = { incoming: named(votes.length), outgoing: [] }
         const count = (missing: boolean | undefined) =>

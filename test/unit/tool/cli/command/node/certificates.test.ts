@@ -55,11 +55,11 @@ test('`troupe certificates` refuses a host with a port, and writes nothing', asy
 testRuns(
   'OpenSSL reads each certificate of `troupe certificates` with the intended content, even if it ends after the year 2049',
   50,
-  (numRuns) => {
+  async (numRuns) => {
     const authority = makeAuthority('ours', { from: new Date(0), until: new Date(1e14) })
     const signer = new X509Certificate(authority.certificate)
     const date = fc.date({ min: new Date(0), max: new Date('2300-01-01'), noInvalidDate: true })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.ipV6(), fc.domain(), date, date, (address, host, from, until) => {
         const hosts = [new URL(`http://[${address}]`).hostname.slice(1, -1), host]
         const { certificate } = issueCertificate(authority, { name: host, hosts, isForNodes: true, from, until })
