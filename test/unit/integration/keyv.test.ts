@@ -30,9 +30,18 @@ test('cache-manager computes a value in one program, and the other uses it until
 test('a key leaves the map when it expires, although nobody reads it', async () => {
   const [troupe] = await twoPrograms()
   const keyv = keyvOf(troupe)
-  const ttls = { brief: 0.5, past: -1, minute: 60_000, century: 3e12, always: Number.POSITIVE_INFINITY, none: 0 }
+  const ttls = {
+    brief: 0.5,
+    past: -1,
+    minute: 60_000,
+    century: 3e12,
+    always: Number.POSITIVE_INFINITY,
+    none: undefined,
+  }
   await keyv.set('past', 'old')
-  const written = await keyv.setMany(Object.entries(ttls).map(([key, ttl]) => ({ key, value: key, ttl })))
+  const written = await keyv.setMany(
+    Object.entries(ttls).map(([key, ttl]) => ({ key, value: key, ...(ttl && { ttl }) })),
+  )
   expect(written).toEqual(Array(6).fill(true))
   await pass(60_001)
   expect(await keyv.hasMany(Object.keys(ttls))).toEqual([false, false, false, true, true, true])
