@@ -12,7 +12,7 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { runnerImport } from 'vite'
+import { runScenario } from '../test/otp/runner/run.ts'
 import { readArguments } from './usage.mjs'
 
 const folder = join(dirname(dirname(fileURLToPath(import.meta.url))), 'test/otp')
@@ -30,14 +30,10 @@ const traces = JSON.parse(readFileSync(traceFile, 'utf8'))
 /** @type {Record<string, string>} */
 const reasons = JSON.parse(readFileSync(join(folder, 'differences.json'), 'utf8'))
 
-// Vite loads the runner, because Node 20 does not run TypeScript.
-/** @type {{ module: typeof import('../test/otp/runner/run.ts') }} */
-const { module: runner } = await runnerImport(join(folder, 'runner/run.ts'))
-
 let [equal, different, intended] = [0, 0, 0]
 for (const scenario of scenarios) {
   if (wanted !== undefined && !wanted.includes(scenario.id)) continue
-  const trace = await runner.runScenario(scenario)
+  const trace = await runScenario(scenario)
   if (values.print) console.log(JSON.stringify(trace, undefined, 2))
   const differences = compare(scenario, traces[scenario.id] ?? [], trace)
   const reason = reasons[scenario.id]

@@ -1,6 +1,6 @@
 /**
- * Compiles `test/workload` into `dist/workload`, where its imports of `src` lead to the compiled modules. Node 20 runs no
- * TypeScript, and the search for planted bugs runs the workloads in a copy of `dist`.
+ * Compiles `test/workload` into `dist/workload`, where its imports of `src` lead to the compiled modules. The search
+ * for planted bugs runs the workloads in a copy of `dist`.
  */
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

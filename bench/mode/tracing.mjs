@@ -15,7 +15,7 @@ const TURNS_PER_SECOND = 8
 
 /**
  * `plain`: calls outside of any request. `followed`: the application follows its requests with an `AsyncLocalStorage`,
- * as every tracing library does; before Node 24, that alone makes promises slower. `traced`: Troupe traces them, too.
+ * as every tracing library does. `traced`: Troupe traces them, too.
  * The programs of both serve the console, whose thread takes processor time whether or not anything is traced.
  * `base` is the variant to compare with.
  * @typedef {{ name: string, dist: string, mode: 'plain' | 'followed' | 'traced', base?: string }} Variant

@@ -35,7 +35,7 @@ export const onDemand = {
     for (const [, name = '', path = ''] of code.matchAll(IMPORT)) {
       const isNode = path.startsWith('node:')
       const variables = new Set()
-      const uses = new RegExp(`(?<![\\w$])${name.replaceAll('$', '\\$&')}(?![\\w$])(?:\\.([\\w$]+))?`, 'g')
+      const uses = new RegExp(`(?<![\\w$])${RegExp.escape(name)}(?![\\w$])(?:\\.([\\w$]+))?`, 'g')
       body = body.replace(uses, (_, member = 'default') => {
         if (isNode && member !== 'default') {
           // A variable for the export would keep a test's mock for good.

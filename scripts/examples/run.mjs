@@ -7,12 +7,12 @@
 
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { compileExample } from './compile.mjs'
+import { join } from 'node:path'
 
 /** This example runs until it is stopped, so the script leaves it out. */
 const SERVICE = '09-cluster.ts'
 
-const folder = new URL('../../examples/', import.meta.url)
+const folder = join(import.meta.dirname, '../../examples')
 const words = process.argv.slice(2)
 const names = readdirSync(folder)
   .filter((name) => name.endsWith('.ts') && name !== SERVICE)
@@ -22,7 +22,7 @@ if (names.length === 0)
 
 const failed = names.filter((name) => {
   console.log(`\n== examples/${name}`)
-  const { status } = spawnSync(process.execPath, [compileExample(name)], { stdio: 'inherit' })
+  const { status } = spawnSync(process.execPath, [join(folder, name)], { stdio: 'inherit' })
   if (status !== 0) console.log(`exit code ${status}`)
   return status !== 0
 })

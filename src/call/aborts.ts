@@ -65,8 +65,8 @@ export function aborted(...signals: readonly AbortSignal[]): Promise<void> {
 }
 
 /**
- * An `AbortSignal` that aborts as soon as one of several sources does. `AbortSignal.any` leaves a reference on each
- * source, which Node 20 never removes: a source that lives as long as its process would leak memory.
+ * An `AbortSignal` that aborts as soon as one of several sources does. The result of `AbortSignal.any` cannot be
+ * released: while it has a listener, its sources keep it, so one that lives as long as its process would leak memory.
  */
 export class JoinedSignal {
   readonly #controller = new AbortController()

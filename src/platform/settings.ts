@@ -7,6 +7,7 @@ import type { Log } from '../telemetry/log/log.ts'
 import { secretsOf } from './network/secret-file.ts'
 import { COMMAND } from './system/command.ts'
 import { cleanEnvironment, unusualPaths, withHome } from './system/variables.ts'
+import { refuseOldNode } from './system/runtime.ts'
 
 const PATHS = ['dataDir', 'secretFile', 'tlsCertificate', 'tlsKey', 'tlsAuthority'] as const
 /** `node --env-file` reads a file in UTF-16 as one variable, whose name begins like this. */
@@ -19,6 +20,7 @@ const UNUSUAL_SECRET = /^(["'`]).*\1$|^\s|\s$|^#.*\s|\s#\s/s
  * cleans its variables itself, and a second pass would cut a quoted value.
  */
 export function readSettings(options: Parameters<typeof parseOptions>[0], environment: Environment): Settings {
+  refuseOldNode()
   const settings = parseOptions(options, COMMAND.isRunning ? environment : cleanEnvironment(environment))
   const { backup } = settings
   const paths = PATHS.flatMap((name) =>

@@ -198,8 +198,7 @@ export class FakeKafka {
     const offset = BigInt(this.values.length)
     this.#producers.set(producer, { epoch, first, count, offset })
     this.batches.push([topic, epoch, first])
-    for (const { value } of readBatches({ bytes, aborted: [] }, 0n, {}).records)
-      this.values.push(value?.toString() ?? '')
+    for (const { value } of readBatches({ bytes, aborted: [] }, 0n).records) this.values.push(value?.toString() ?? '')
     return offset
   }
 }

@@ -1,6 +1,5 @@
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import * as zlib from 'node:zlib'
 import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { type KafkaDriver, type KafkaOptions, type KafkaQueueDriver, kafka } from '../../src/adapter/kafka/kafka.ts'
@@ -18,7 +17,6 @@ import { denialsOf, hasKafka, KafkaServer, PASSWORD } from './kafka-server.ts'
 import { outputOfPage } from './page.ts'
 
 /** From version 22.15 on. */
-const hasZstd = 'zstdDecompressSync' in zlib
 
 /** The facets of a driver that Kafka does not support. */
 const LACKED: readonly Lack[] = [
@@ -431,19 +429,11 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
     return { sent, found }
   }
 
-  test.each(['gzip', 'snappy', 'lz4', ...(hasZstd ? ['zstd'] : [])])(
+  test.each(['gzip', 'snappy', 'lz4', 'zstd'])(
     'records that another program has compressed with %s are readable',
     async (codec) => {
       const { sent, found } = await throughCompression(codec)
       expect(found).toEqual(sent)
-    },
-  )
-
-  test.skipIf(hasZstd)(
-    'if Node.js cannot decompress zstd, a subscription to Kafka fails with an error that names a package for it',
-    async () => {
-      const message = expect.stringContaining("the package 'fzstd'")
-      await expect(throughCompression('zstd')).rejects.toMatchObject({ code: 'UNSUPPORTED', message })
     },
   )
 

@@ -1,6 +1,6 @@
 /** Runs the program of a page about an engine, on the engine that a test has started. */
 
-import { compileProgram } from '../../scripts/examples/compile.mjs'
+import { writeProgram } from '../examples/program.ts'
 import { blocks } from '../guide/blocks.ts'
 import { OsProcess } from '../process/os-process.ts'
 
@@ -22,7 +22,7 @@ export async function outputOfPage(name: string, { addresses, begin = '', end = 
     (program, [usual, present]) => program.replaceAll(usual, present),
     [begin, ...samples, end].join('\n'),
   )
-  const program = new OsProcess(process.execPath, [compileProgram(`page-${name}`, source)])
+  const program = new OsProcess(process.execPath, [writeProgram(`page-${name}`, source)])
   await program.says('\n')
   return (await program.end()).stdout
 }

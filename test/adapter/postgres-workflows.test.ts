@@ -1,6 +1,5 @@
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
-import { gather } from '../../src/call/gather.ts'
 import { defineQuery, defineUpdate, defineWorkflow, open, slowDown } from '../../src/entry/index.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
@@ -33,11 +32,11 @@ test.skipIf(Postgres.programs() === undefined)(
     await using caller = await open({ driver: postgres(server.address) })
     const run = await caller.workflow(chat).start(undefined, { ...LONG_TIMEOUT, labels: { user: 'ann' } })
     const words = ['x'.repeat(10_000), 'bye']
-    const entries = gather(run.stream())
+    const entries = Array.fromAsync(run.stream())
     for (const word of words) expect(await run.update(say, word, LONG_TIMEOUT)).toBe(word)
     expect([...new Set((await entries).flatMap(({ value }) => value ?? []))]).toEqual(words)
     expect(await run.query(said, undefined, LONG_TIMEOUT)).toEqual(words)
-    const found = await gather(owner.workflows.list({ ...LONG_TIMEOUT, labels: { last: 'bye', user: 'ann' } }))
+    const found = await Array.fromAsync(owner.workflows.list({ ...LONG_TIMEOUT, labels: { last: 'bye', user: 'ann' } }))
     expect(found).toMatchObject([{ id: run.id, state: 'completed' }])
   },
 )
@@ -63,7 +62,7 @@ test.for(['PostgreSQL', "Troupe's engine"])(
     expect(await troupe.workflows.kill(ann)).toBe(50)
     expect(await troupe.workflows.delete(ann)).toEqual({ deleted: 50, remaining: 0 })
     await bob.signal('go', 'done')
-    expect([await bob.result(LONG_TIMEOUT), await gather(troupe.workflows.list())]).toMatchObject([
+    expect([await bob.result(LONG_TIMEOUT), await Array.fromAsync(troupe.workflows.list())]).toMatchObject([
       'done',
       [{ id: 'bob' }],
     ])

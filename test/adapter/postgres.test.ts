@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { compileExample } from '../../scripts/examples/compile.mjs'
 import { type PostgresDriver, postgres } from '../../src/adapter/postgres/postgres.ts'
 import { defineQueue, open, type TroupeError } from '../../src/entry/index.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { OUTPUT } from '../examples/output.ts'
+import { exampleFile } from '../examples/program.ts'
 import { endAll, freePorts } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { newAuthority } from '../unit/platform/network/certificate-files.ts'
@@ -107,7 +107,7 @@ describe.skipIf(!isHere)('the driver for PostgreSQL (these tests are skipped wit
   })
 
   test('the example for orders runs on PostgreSQL with one changed line', async () => {
-    const program = compileExample('08-orders.ts', (source) => {
+    const program = exampleFile('08-orders.ts', (source) => {
       const changed = source.replace('await open()', `await open({ driver: postgres('${address()}') })`)
       return `import { postgres } from 'troupe/postgres'\n${changed}`
     })

@@ -1,7 +1,7 @@
 /** Runs random commands on a real Redis and on the recipes of the guide, and compares their answers. */
 
 import { afterAll, expect, onTestFinished, test } from 'vitest'
-import { compileProgram } from '../../scripts/examples/compile.mjs'
+import { writeProgram } from '../examples/program.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll, OsProcess } from '../process/os-process.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
@@ -64,7 +64,7 @@ test.skipIf(!hasRedis)('the recipes for hashes, sets, sorted sets and lists answ
   const server = await RedisServer.start()
   onTestFinished(() => server.end())
   const page = blocks('docs/reference/data/redis-recipes.md', 'ts').join('\n')
-  const program = new OsProcess(process.execPath, [compileProgram('redis-recipes', page + COMPARISON), server.address])
+  const program = new OsProcess(process.execPath, [writeProgram('redis-recipes', page + COMPARISON), server.address])
   const { stdout, stderr } = await program.ended
   expect(stdout + stderr).toContain("at once: 20 [ 'ann' ] 20")
 })

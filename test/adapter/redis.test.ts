@@ -1,6 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type RedisDriver, redis } from '../../src/adapter/redis/redis.ts'
-import { gather } from '../../src/call/gather.ts'
 import { defineMap, defineTopic, open } from '../../src/entry/index.ts'
 import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
@@ -79,7 +78,7 @@ describe.skipIf(!hasRedis)('the driver for Redis (these tests are skipped withou
     await topic.reset('slow', 'earliest')
     await topic.publish(1)
     await expect.poll(async () => (await topic.partitions())[0]?.records, { timeout: 30_000 }).toBe(0)
-    await expect(gather(topic.subscribe({ group: 'slow' }))).rejects.toMatchObject({ code: 'COMPACTED' })
+    await expect(Array.fromAsync(topic.subscribe({ group: 'slow' }))).rejects.toMatchObject({ code: 'COMPACTED' })
   })
 
   test('a new group in Redis loses no records that were over the limit before it began', async () => {

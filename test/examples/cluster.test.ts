@@ -2,14 +2,14 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, expect, test } from 'vitest'
-import { compileExample } from '../../scripts/examples/compile.mjs'
 import { ProcessCluster } from '../process/cluster.ts'
 import { endAll, freePorts, OsProcess, until } from '../process/os-process.ts'
+import { exampleFile } from './program.ts'
 
 const JOBS = ['acme', 'globex', 'initech'].flatMap((tenant) => [1, 2, 3].map((job) => `job ${job} of ${tenant}`)).sort()
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-example-'))
-const example = compileExample('09-cluster.ts')
+const example = exampleFile('09-cluster.ts')
 
 afterEach(endAll)
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
@@ -17,9 +17,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }))
 test('the program in examples/04-leader.ts also works as three nodes: only the elected leader answers the HTTP route', async () => {
   const cluster = await ProcessCluster.start()
   try {
-    const three = compileExample('04-leader.ts', (source) =>
-      source.replace("open({ listen: '127.0.0.1:0' })", 'open()'),
-    )
+    const three = exampleFile('04-leader.ts', (source) => source.replace("open({ listen: '127.0.0.1:0' })", 'open()'))
     const { stdout } = await new OsProcess(process.execPath, [three], { TROUPE_CONNECT: cluster.addresses.join(',') })
       .ended
     expect(stdout).toBe('asked ann: run 1 by ann\nasked bob: run 2 by ann\nasked bob: run 3 by bob\n')

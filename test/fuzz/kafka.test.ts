@@ -66,7 +66,7 @@ function batchWith(codec: number, compress: (content: Buffer) => Buffer): Buffer
 test('a damaged batch gives records or a coded error, also if its length and checksum match', async () => {
   const { snappy, lz4 } = compressionsAlgorithms
   const samples = [BATCH, batchWith(1, gzipSync), batchWith(2, snappy.compressSync), batchWith(3, lz4.compressSync)]
-  const read = (bytes: Buffer): unknown => readBatches({ bytes, aborted: [{ producer: 2n, first: 0n }] }, 0n, {})
+  const read = (bytes: Buffer): unknown => readBatches({ bytes, aborted: [{ producer: 2n, first: 0n }] }, 0n)
   const sealed = (input: Buffer): Buffer => {
     const bytes = Buffer.concat([input], Math.max(BATCH_HEAD_BYTES, input.length))
     bytes.writeInt32BE(bytes.length - 12, 8)

@@ -1,22 +1,22 @@
 /** Runs the samples that need more than their page: Vitest, an `EventSource` or a Redis server. */
 
 import { afterAll, afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { compileProgram } from '../../scripts/examples/compile.mjs'
 import { hasRedis, RedisServer } from '../adapter/redis-server.ts'
+import { writeProgram } from '../examples/program.ts'
 import { endAll, OsProcess } from '../process/os-process.ts'
 import { blocks } from './blocks.ts'
 
 afterAll(endAll)
 
 async function outputOf(name: string, source: string, flags: readonly string[] = []): Promise<string> {
-  const { stdout, stderr } = await new OsProcess(process.execPath, [...flags, compileProgram(name, source)]).ended
+  const { stdout, stderr } = await new OsProcess(process.execPath, [...flags, writeProgram(name, source)]).ended
   return stdout + stderr
 }
 
 describe('the Vitest sample of the guide "Test workflows"', async () => {
   afterEach(() => void vi.useRealTimers())
   const page = 'docs/guide/start/testing-workflows.md'
-  await import(compileProgram('fake-timers', [blocks(page, 'ts')[0], ...blocks(page, 'js')].join('\n')))
+  await import(writeProgram('fake-timers', [blocks(page, 'ts')[0], ...blocks(page, 'js')].join('\n')))
 })
 
 test('the browser sample of the guide to server-sent events gets a reset, and then a change', async () => {

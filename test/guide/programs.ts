@@ -58,7 +58,7 @@ export function compileFolder(folder: string, options: object): Promise<string> 
     strict: true,
     skipLibCheck: true,
     target: 'es2022',
-    lib: ['es2023', 'esnext.disposable'],
+    lib: ['esnext'],
     types: ['node'],
     module: 'nodenext',
     ...options,

@@ -72,8 +72,7 @@ function squeezed(line: string): string {
 
 /** Turns a line of the page's output into a regular expression. */
 function patternOf(line: string): RegExp {
-  const escaped = squeezed(line).replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
-  return new RegExp(`^${escaped.replaceAll('…', '.*')}$`)
+  return new RegExp(`^${squeezed(line).split('…').map(RegExp.escape).join('.*')}$`)
 }
 
 /** Changes two things in the page's commands: the ports, and the timeout of 10 s, which a busy machine can exceed. */

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { compileProgram } from '../../scripts/examples/compile.mjs'
+import { writeProgram } from '../examples/program.ts'
 import { endAll, freePorts, OsProcess } from '../process/os-process.ts'
 import { blocks } from './blocks.ts'
 
@@ -15,7 +15,7 @@ test('the worker process of the guide on queues handles the job of the web proce
   const [port] = await freePorts(1)
   const [web, worker] = blocks('docs/guide/messages/queues.md', 'js').map((sample, at) => {
     const source = sample.replace(':7400', `:${port}`).replace("'./data'", JSON.stringify(data))
-    return new OsProcess(process.execPath, [compileProgram(`page-queues-${at}`, source)])
+    return new OsProcess(process.execPath, [writeProgram(`page-queues-${at}`, source)])
   })
   await worker?.says('sending to')
   expect(await worker?.end('SIGTERM')).toMatchObject({ code: 0, stdout: 'sending to ann@example.org\n' })

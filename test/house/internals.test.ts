@@ -3,7 +3,6 @@
  * (docs/decisions/0058-troupe-relies-on-few-internals.md). The code mostly falls back silently; these tests do not.
  */
 
-import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -65,17 +64,6 @@ test('an accepted socket names its server', async () => {
   const far = await accepted(server)
   near.destroy()
   expect(Reflect.get(far, 'server')).toBe(server)
-})
-
-test('a store of `AsyncLocalStorage` is a property `kResourceStore` of its resource exactly if Node has `_propagate`', () => {
-  const storage = new AsyncLocalStorage<string>()
-  onTestFinished(() => storage.disable())
-  const resource = new AsyncResource('test')
-  resource.runInAsyncScope(() => storage.enterWith('store'))
-  const keys = Object.getOwnPropertySymbols(resource).filter((key) => Reflect.get(resource, key) === 'store')
-  expect(keys.map(({ description }) => description)).toEqual(
-    '_propagate' in AsyncLocalStorage.prototype ? ['kResourceStore'] : [],
-  )
 })
 
 test.each<[Collection, RegExp]>([

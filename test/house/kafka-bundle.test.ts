@@ -40,8 +40,8 @@ test('the bundle decompresses records of Kafka after thousands of damaged batche
   const input = join(root, 'src/adapter/kafka/protocol/compression.ts')
   const { output } = await build({ input, platform: 'node', plugins: [kafkaClient], write: false })
   const program = `${output[0].code}
-    for (let left = 10_000; left > 0; left--) try { decompress(2, Buffer.of(9, 255), {}) } catch {}
-    console.log(String(decompress(2, Buffer.of(2, 4, 111, 107), {})))`
+    for (let left = 10_000; left > 0; left--) try { decompress(2, Buffer.of(9, 255)) } catch {}
+    console.log(String(decompress(2, Buffer.of(2, 4, 111, 107))))`
   const { stdout } = spawnSync(process.execPath, ['--input-type=module'], { input: program, encoding: 'utf8' })
   expect(stdout).toBe('ok\n')
 })

@@ -6,7 +6,6 @@ import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import { RELEASES } from '../../scripts/released/releases.mjs'
 import { required } from '../../src/base/assert.ts'
-import { gather } from '../../src/call/gather.ts'
 import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/entry/index.ts'
 import { EMPTY } from '../../src/native/engine/cluster/group/recovered-log.ts'
 import { replay } from '../../src/native/engine/cluster/recovery/replay.ts'
@@ -62,7 +61,7 @@ export function stateDigestOf(path: string): Promise<string> {
 
 /** Returns a digest of all that a program reads from the map `users`. */
 export async function usersDigestOf(troupe: Pick<Troupe, 'map'>): Promise<string> {
-  const entries = await gather(troupe.map(defineMap('users')).scan({ timeout: 50_000 }))
+  const entries = await Array.fromAsync(troupe.map(defineMap('users')).scan({ timeout: 50_000 }))
   // The token of a lock differs between engines.
   return digestOf(entries.filter(({ key }) => key !== 'fenced').map(({ key, value }) => [key, value]))
 }
@@ -71,9 +70,9 @@ export async function usersDigestOf(troupe: Pick<Troupe, 'map'>): Promise<string
 export async function messagesDigestOf(troupe: Pick<Troupe, 'queue' | 'topic'>, partitions = 4): Promise<string> {
   const mails = troupe.queue(defineQueue<{ n: unknown }>('mails'))
   const messages = [
-    ...(await gather(mails.peek({ limit: 100 }))).filter(({ key }) => key?.startsWith('customer')),
-    ...(await gather(mails.peek({ state: 'delayed' }))),
-    ...(await gather(troupe.queue(defineQueue('broken')).deadLetters())),
+    ...(await Array.fromAsync(mails.peek({ limit: 100 }))).filter(({ key }) => key?.startsWith('customer')),
+    ...(await Array.fromAsync(mails.peek({ state: 'delayed' }))),
+    ...(await Array.fromAsync(troupe.queue(defineQueue('broken')).deadLetters())),
   ]
   const records = []
   for await (const batch of troupe.topic(defineTopic('orders', { partitions })).subscribe({ from: 'earliest' })) {

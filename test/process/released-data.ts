@@ -1,7 +1,6 @@
 /** The kinds of data that versions 0.2.0 to 0.5.0 have added, as the archives in test/fixture have them. */
 
 import { expect } from 'vitest'
-import { gather } from '../../src/call/gather.ts'
 import {
   crdt,
   defineEntity,
@@ -105,7 +104,7 @@ const contract = defineWorkflow(
 export const CODE = { entities: [basket, account], workflows: [order, double, helper, shopping, contract] } as const
 
 async function valuesOf(troupe: Troupe, map: MapDefinition<unknown>): Promise<unknown[]> {
-  return (await gather(troupe.map(map).scan())).map(({ value }) => value)
+  return (await Array.fromAsync(troupe.map(map).scan())).map(({ value }) => value)
 }
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, n) => n)
@@ -117,9 +116,9 @@ export async function expectDataOfSecond(troupe: Troupe): Promise<void> {
   expect(await valuesOf(troupe, defineMap('carts', { sharding: 'directory' }))).toHaveLength(40)
   // A map of another kind with the same name is another map.
   expect(await valuesOf(troupe, defineMap('events'))).toEqual(['hash'])
-  expect(await gather(troupe.map(defineMap('flags', { consensus: 'paxos' })).scan())).toHaveLength(19)
+  expect(await Array.fromAsync(troupe.map(defineMap('flags', { consensus: 'paxos' })).scan())).toHaveLength(19)
   const online = troupe.map(defineMap('online', { consistency: 'eventual', merge: 'last-writer-wins' }))
-  expect(await gather(online.scan())).toHaveLength(49)
+  expect(await Array.fromAsync(online.scan())).toHaveLength(49)
   const notes = troupe.map(defineMap<string>('notes', { consistency: 'eventual', merge: 'keep-both' }))
   expect((await notes.get('todo'))?.values.toSorted()).toEqual(['milk', 'tea'])
   const merge = crdt.object({ title: crdt.register<string>(), likes: crdt.counter(), tags: crdt.set<string>() })
@@ -141,18 +140,18 @@ export async function expectEntitiesAndFlow(troupe: Troupe): Promise<void> {
 
 /** Checks the expiring keys, counters, transactions, rate limit, history and workflows that came with 0.3.0. */
 export async function expectDataOfThird(troupe: Troupe): Promise<void> {
-  const sessions = await gather(troupe.map(defineMap('sessions', { ttl: NINE_YEARS })).scan())
+  const sessions = await Array.fromAsync(troupe.map(defineMap('sessions', { ttl: NINE_YEARS })).scan())
   expect(sessions).toHaveLength(30)
   expect(sessions.filter(({ ttl = Number.POSITIVE_INFINITY }) => ttl < NINE_YEARS)).toHaveLength(20)
   const stock = troupe.map(defineMap<number>('stock'))
   expect(await stock.increment('tea')).toMatchObject({ value: 211 })
-  expect(await gather(stock.scan({ prefix: 'item-' }))).toHaveLength(20)
+  expect(await Array.fromAsync(stock.scan({ prefix: 'item-' }))).toHaveLength(20)
   expect(await valuesOf(troupe, defineMap('ledger', { sharding: 'range' }))).toEqual([190])
   expect(await troupe.rateLimit('logins', { limit: 1, per: NINE_YEARS }).take('ann')).toMatchObject({ allowed: false })
   const reports = troupe.queue(defineQueue('reports', { history: { maxMessages: 100, retention: NINE_YEARS } }))
-  expect((await gather(reports.history())).map(({ result }) => result).sort((a, b) => Number(a) - Number(b))).toEqual([
-    1, 2, 3, 4, 5,
-  ])
+  expect(
+    (await Array.fromAsync(reports.history())).map(({ result }) => result).sort((a, b) => Number(a) - Number(b)),
+  ).toEqual([1, 2, 3, 4, 5])
 
   executed.length = 0
   const orders = troupe.workflow(order)
@@ -176,8 +175,8 @@ export async function expectDataOfFourth(troupe: Troupe): Promise<void> {
   expect(await waiting.result()).toEqual(['slept', 60, 'CANCELLED', 'late'])
   expect(executed).toEqual(['basket-2 undo'])
   for (const run of [finished, waiting])
-    expect((await gather(run.stream())).map(({ value }) => value)).toEqual(['good', 'day', 'bye'])
-  expect(await gather(troupe.workflows.list({ labels: { customer: 'ann' } }))).toHaveLength(2)
+    expect((await Array.fromAsync(run.stream())).map(({ value }) => value)).toEqual(['good', 'day', 'bye'])
+  expect(await Array.fromAsync(troupe.workflows.list({ labels: { customer: 'ann' } }))).toHaveLength(2)
 }
 
 /** Checks the large results, races, and limits and holds of keys that came with 0.5.0. */

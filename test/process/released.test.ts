@@ -8,7 +8,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
-import { gather } from '../../src/call/gather.ts'
 import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/entry/index.ts'
 import { troupe as command, freePorts } from './os-process.ts'
 import { Postgres } from './postgres.ts'
@@ -145,7 +144,7 @@ test.each(named(THIRD, FIFTH))(
     unpack(release, 'snapped')
     const troupe = await started(release, { dataDir: directory })
     expect((await troupe.map(defineMap('hot')).get('one'))?.value).toBe('after the snapshot')
-    const cold = await gather(troupe.map(defineMap('filler')).scan())
+    const cold = await Array.fromAsync(troupe.map(defineMap('filler')).scan())
     expect(cold.filter(({ key, value }) => value === `${key.slice(1)} `.padEnd(2000, '.'))).toHaveLength(2000)
     expect(await expectAll(troupe, release)).toBe(450)
   },
@@ -204,7 +203,7 @@ test('the exports of version 0.5.0 are imported with all their data', async () =
     break
   }
   expect({ users: await usersDigestOf(troupe), messages: await messagesDigestOf(troupe, 8) }).toEqual(PINNED)
-  const sessions = await gather(troupe.map(defineMap('sessions')).scan())
+  const sessions = await Array.fromAsync(troupe.map(defineMap('sessions')).scan())
   expect([sessions.length, sessions.filter(({ ttl }) => ttl !== undefined).length]).toEqual([30, 20])
   expect(await troupe.map(defineMap<number>('stock')).increment('tea')).toMatchObject({ value: 211 })
 })

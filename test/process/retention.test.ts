@@ -2,7 +2,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { gather } from '../../src/call/gather.ts'
 import { defineQueue, defineTopic, open } from '../../src/entry/index.ts'
 import { countOf, DAY, expectRetention } from '../retention.ts'
 import { until } from './os-process.ts'
@@ -45,5 +44,5 @@ test('a node that starts long after version 0.5.0 has stopped deletes nothing by
   await troupe.queue(defineQueue('broken')).pause()
   await orders.publish('today')
   expect([await countOf(orders), (await orders.groups()).map(({ group }) => group)]).toEqual([201, ['billing']])
-  expect((await gather(troupe.queue(defineQueue('broken')).deadLetters())).length).toBeGreaterThan(0)
+  expect((await Array.fromAsync(troupe.queue(defineQueue('broken')).deadLetters())).length).toBeGreaterThan(0)
 })

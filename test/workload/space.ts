@@ -12,7 +12,6 @@ import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import type { Millis } from '../../src/base/time.ts'
-import { gather } from '../../src/call/gather.ts'
 import { RESERVE_NAME } from '../../src/native/engine/host/reserve.ts'
 import type { SimulatedCluster } from '../../src/testing/simulation/cluster/cluster.ts'
 import type { ProgramContext } from '../../src/testing/simulation/cluster/program.ts'
@@ -105,7 +104,7 @@ class SpaceRun {
 
   async #fill(stock: Stock, { sleep, closing }: ProgramContext): Promise<string | undefined> {
     let isCrowded = this.#crowded.length === 0
-    for (let refusals = 0; refusals < REFUSALS || !closing.aborted; ) {
+    for (let refusals = 0; refusals < REFUSALS || !closing.aborted;) {
       const codes = await this.#burst(stock)
       const bytes = this.#acknowledged.length * stock.bytes
       if (bytes > this.#cluster.nodes.length * this.#diskBytes) return 'the disks took more than they have room for'
@@ -254,7 +253,7 @@ interface Keyed {
 const itemOf = (number: number, bytes: number): Item => [number, 'x'.repeat(bytes)]
 
 function keys(map: Keyed): Stock {
-  const read = async (): Promise<readonly number[]> => (await gather(map.scan())).map(({ key }) => Number(key))
+  const read = async (): Promise<readonly number[]> => (await Array.fromAsync(map.scan())).map(({ key }) => Number(key))
   return {
     bytes: HUGE,
     add: (number) => map.set(`${number}`, itemOf(number, HUGE), LONG_TIMEOUT),
@@ -273,7 +272,7 @@ function messages(troupe: Troupe, bytes: number, end: 'purge' | 'acknowledge' | 
   return {
     bytes,
     add: (number) => queue.send(itemOf(number, bytes), { headers: { n: `${number}` }, ...LONG_TIMEOUT }),
-    read: async () => (await gather(queue.peek({ limit: 100_000 }))).map(({ headers }) => Number(headers.n)),
+    read: async () => (await Array.fromAsync(queue.peek({ limit: 100_000 }))).map(({ headers }) => Number(headers.n)),
     async remove() {
       let left = end === 'purge' ? 0 : (await queue.stats(LONG_TIMEOUT)).waiting
       const settled: Promise<void>[] = []

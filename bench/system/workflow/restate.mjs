@@ -60,8 +60,6 @@ export function launcherOf(pid) {
 }
 
 export async function connect() {
-  // The SDK calls this function, which Node 20 lacks.
-  if (!('withResolvers' in Promise)) Object.assign(Promise, { withResolvers })
   const { createEndpointHandler, workflow } = peer('@restatedev/restate-sdk')
   /** @type {(context: { run(name: string, step: () => number): Promise<number> }, input: number) => Promise<number>} */
   const run = async (context, input) => {
@@ -92,12 +90,4 @@ async function post(port, path, body) {
   const answer = await text(response)
   if (response.statusCode >= 300) throw new Error(`${path} has answered ${response.statusCode}: ${answer}`)
   return JSON.parse(answer)
-}
-
-function withResolvers() {
-  const settlers = {}
-  const promise = new Promise((resolve, reject) => {
-    Object.assign(settlers, { resolve, reject })
-  })
-  return { promise, ...settlers }
 }

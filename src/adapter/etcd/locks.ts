@@ -3,7 +3,6 @@
  * one transaction replaces that key with one below `holders/`, whose name is the fencing token.
  */
 
-import { groupBy } from '../../base/collection/lists.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { rangeOfKey } from '../../base/key/key-ranges.ts'
 import type { DenialRetry } from '../../call/denial.ts'
@@ -87,7 +86,7 @@ export class EtcdLocks implements Locks, Elections {
   locks(options: CallOptions): Promise<readonly LockStatus[]> {
     return this.#client.calls.run(options, async (signal) => {
       const found = keysOf(await this.#client.send(METHODS.range, rangeRequest(below(this.#names.locks)), signal))
-      const byName = groupBy(found, ({ key }) => this.#names.lockOf(key))
+      const byName = Map.groupBy(found, ({ key }) => this.#names.lockOf(key))
       const all = Array.from(byName, ([name, keys]) => lockStatus(name, lockState(this.#names.lock(name), keys)))
       return all.filter(({ holders, waiting }) => holders.length > 0 || waiting > 0)
     })

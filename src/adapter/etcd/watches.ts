@@ -37,8 +37,8 @@ export class EtcdWatches implements Watches {
     // One transaction of another program can change several keys at one revision. So a cursor has the revision, and the
     // number of its changes that were delivered.
     let place = NONE
-    let hasStarted = (): void => undefined
-    if (start.after === undefined) void this.#starts.add(map, new Promise<void>((resolve) => (hasStarted = resolve)))
+    const { promise: started, resolve: hasStarted } = Promise.withResolvers<void>()
+    if (start.after === undefined) void this.#starts.add(map, started)
     const onStanding = (): unknown => {
       hasStarted()
       return options.onStanding?.()

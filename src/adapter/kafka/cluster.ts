@@ -4,7 +4,6 @@
 
 import { performance } from 'node:perf_hooks'
 import { Backoff } from '../../base/backoff.ts'
-import { groupBy } from '../../base/collection/lists.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
@@ -311,5 +310,5 @@ export function byLeader<Item>(
   items: Iterable<Item>,
   placeOf: (item: Item) => Place,
 ): ReadonlyMap<Address | undefined, Item[]> {
-  return groupBy(items, (item) => cluster.leaderOf(placeOf(item)))
+  return Map.groupBy(items, (item) => cluster.leaderOf(placeOf(item)))
 }

@@ -7,7 +7,6 @@ import { pauseUnlessAborted } from '../../call/pause.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { byLeader, type KafkaCluster } from './cluster.ts'
 import { isSamePlace, type Place } from './protocol/call.ts'
-import type { Decompressors } from './protocol/compression.ts'
 import type { Address } from './protocol/connection.ts'
 import { type FetchedRecord, readBatches } from './protocol/record-batch.ts'
 import { EARLIEST, type FetchedPartition, fetchRecords, findOffsets } from './protocol/record-calls.ts'
@@ -54,7 +53,6 @@ const BUFFER_BYTES: number = 16 * 1024 * 1024
 export class Fetcher {
   readonly #cluster: KafkaCluster
   readonly #purpose: string
-  readonly #decompressors: Decompressors
   readonly #events: FetcherEvents
   readonly #ending = new AbortController()
   readonly #busy = new Set<string>()
@@ -65,10 +63,9 @@ export class Fetcher {
   #isLooking = false
 
   /** @param purpose a name for the connections that no other reader uses */
-  constructor(cluster: KafkaCluster, purpose: string, decompressors: Decompressors, events: FetcherEvents) {
+  constructor(cluster: KafkaCluster, purpose: string, events: FetcherEvents) {
     this.#cluster = cluster
     this.#purpose = purpose
-    this.#decompressors = decompressors
     this.#events = events
   }
 
@@ -154,7 +151,7 @@ export class Fetcher {
     }
     this.#events.denials?.admitted()
     try {
-      const { records, end } = readBatches(fetched, cursor.next, this.#decompressors)
+      const { records, end } = readBatches(fetched, cursor.next)
       cursor.end = fetched.end
       // Try again after a pause if the answer has no new records.
       if (fetched.bytes.length > 0 && (end === undefined || end <= cursor.next)) return false

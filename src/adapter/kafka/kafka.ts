@@ -58,11 +58,6 @@ export interface KafkaOptions {
    */
   readonly sessionTimeout?: Duration
   /**
-   * Decompresses records that other programs have compressed with zstd, such as `decompress` of the package `fzstd`. Node
-   * 22.15 and later need no such function.
-   */
-  readonly zstd?: (bytes: Uint8Array) => Uint8Array
-  /**
    * Adds queues, which the driver keeps on top of consumer groups. The [guide](../../guide/engines/kafka.md#queues) names their
    * cost.
    */
@@ -99,7 +94,6 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof KafkaOptions>([
   'replicas',
   'minInSyncReplicas',
   'sessionTimeout',
-  'zstd',
   'queues',
 ])
 const CONNECT_MS: Millis = 5000
@@ -124,7 +118,7 @@ export function kafka(options: KafkaOptions): KafkaDriver | KafkaQueueDriver {
   const replication = { replicas: options.replicas, minInSyncReplicas }
   const catalog = new TopicCatalog(cluster, replication)
   const publisher = new KafkaPublisher(cluster, catalog)
-  const reading = { cluster, format: new RecordFormat(codec), decompressors: options }
+  const reading = { cluster, format: new RecordFormat(codec) }
   const parts = { ...reading, catalog, publisher, sessionMs }
   const topics = new KafkaTopics(parts)
   if (options.queues !== undefined) checkInteger('queues.partitions', options.queues.partitions, 1)

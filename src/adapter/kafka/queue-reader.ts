@@ -51,7 +51,7 @@ export class QueueReader implements GroupReader {
     this.#parts = parts
     this.#source = source
     this.#isOrdered = isOrdered
-    this.#fetcher = new Fetcher(parts.cluster, purpose, parts.decompressors, {
+    this.#fetcher = new Fetcher(parts.cluster, purpose, {
       arrived: () => this.#wake?.(),
       skipped: warnOfLoss,
       failed: ({ topic }, error) => this.fail(parts.cluster.errorOf(error, `read '${ownTopic(topic)}'`)),

@@ -82,10 +82,7 @@ export class KafkaQueues implements Queues {
     const topics = [this.#topic('queue', queue), ...(isOrdered ? [] : [this.#topic('retry', queue)])]
     const source = new GroupSource(cluster, catalog, { group: GROUP, topics, from: 'earliest', sessionMs, purpose })
     const reader = new QueueReader(this.#parts, source, purpose, isOrdered)
-    let end = (): void => {}
-    const ended = new Promise<void>((resolve) => {
-      end = resolve
-    })
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>()
     this.#leaving.add(ended)
     const parts: DeliveryParts = {
       cluster,

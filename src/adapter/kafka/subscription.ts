@@ -11,7 +11,6 @@ import type { KafkaCluster } from './cluster.ts'
 import { type Cursor, Fetcher } from './fetcher.ts'
 import { ownTopic } from './names.ts'
 import type { Place } from './protocol/call.ts'
-import type { Decompressors } from './protocol/compression.ts'
 import type { FetchedRecord } from './protocol/record-batch.ts'
 import type { ReadPlace } from './protocol/record-calls.ts'
 import { isRefusal } from './protocol/refusal.ts'
@@ -21,7 +20,6 @@ import type { RecordFormat } from './record-format.ts'
 export interface ReadingParts {
   readonly cluster: KafkaCluster
   readonly format: RecordFormat
-  readonly decompressors: Decompressors
 }
 
 /** Decides which partitions a subscription reads. */
@@ -71,7 +69,7 @@ export class KafkaSubscription {
       take: () => this.#take(options.batch),
       end: () => this.#finish(),
     })
-    this.#fetcher = new Fetcher(parts.cluster, purpose, parts.decompressors, {
+    this.#fetcher = new Fetcher(parts.cluster, purpose, {
       arrived: () => this.feed.wake(),
       denials: source.denials,
       skipped: ({ topic, partition }, from, next) =>

@@ -250,7 +250,7 @@ export class KafkaTopicAdmin implements TopicAdmin {
     const options = { waitMs: 0, bytes: READ_BYTES, partitionBytes: READ_BYTES }
     const [fetched] = await this.#cluster.askLeaders([place], (led) => fetchRecords(led, options), signal)
     if (fetched === undefined || fetched.error !== 0) throw new KafkaRefusal(fetched?.error ?? -1)
-    return readBatches(fetched, place.offset, this.#parts.decompressors)
+    return readBatches(fetched, place.offset)
   }
 
   async #sizes(places: readonly Place[], signal: AbortSignal): Promise<ReadonlyMap<number, number>> {

@@ -113,8 +113,7 @@ export class Line {
     if (this.#failure !== undefined) throw neverOpened(this.#failure)
     if (this.#waiting.size >= MOST_WAITING)
       throw new TroupeError('OVERLOADED', `${MOST_WAITING} calls wait for ${this.#what}: wait until one has finished`)
-    let wake = (): void => {}
-    const woken = new Promise<void>((resolve) => (wake = resolve))
+    const { promise: woken, resolve: wake } = Promise.withResolvers<void>()
     this.#waiting.add(wake)
     if (this.#isOpen) wake()
     try {

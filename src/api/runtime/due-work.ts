@@ -5,7 +5,6 @@ import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
 import { DEFAULT_DRAIN_MS, DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import { atDeadline } from '../../call/deadlines.ts'
-import { gather } from '../../call/gather.ts'
 import { orAborted, pause } from '../../call/pause.ts'
 import { isTransient } from '../../call/retry.ts'
 import type { CallOptions, InspectedMessage, NamedQueue, QueueStats, ScheduleStatus } from '../../contract/contract.ts'
@@ -107,7 +106,7 @@ export class DueWork {
    */
   async #wait(signal: AbortSignal): Promise<void> {
     const { activity } = this.#ports
-    for (let [emptyLooks, stillLooks] = [0, 0]; emptyLooks < 2; ) {
+    for (let [emptyLooks, stillLooks] = [0, 0]; emptyLooks < 2;) {
       signal.throwIfAborted()
       const { handled } = activity
       const found = this.#busy() ?? (await this.#look({ signal }, stillLooks > 0).catch(asOutage)) ?? this.#busy()
@@ -181,7 +180,9 @@ export class DueWork {
   ): Promise<number> {
     if (rules?.order === 'none') return 0
     const peek = async (state: 'waiting' | 'delayed', limit: number): Promise<readonly InspectedMessage[]> =>
-      (await ifSupported(() => gather(this.#parts.driver.messages.peek(name, state, { ...options, limit })))) ?? []
+      (await ifSupported(() =>
+        Array.fromAsync(this.#parts.driver.messages.peek(name, state, { ...options, limit })),
+      )) ?? []
     const [first] = await peek('waiting', 1)
     if (first === undefined || first.key === '') return 0
     const holdsKey = ({ key, headers, attempts, lastError }: InspectedMessage): boolean =>

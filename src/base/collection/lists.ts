@@ -7,13 +7,6 @@ export function appendTo<Key, Item>(lists: Map<Key, Item[]>, key: Key, item: Ite
   else list.push(item)
 }
 
-/** Like `Map.groupBy`, which Node 20 lacks. */
-export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
-  const groups = new Map<Key, Item[]>()
-  for (const item of items) appendTo(groups, keyOf(item), item)
-  return groups
-}
-
 /**
  * Finds the lowest index below `count` that passes a test; `count` if there is none. If one passes, all later ones must
  * pass, too. Code that runs for each key or message has its own loop, which saves the calls.

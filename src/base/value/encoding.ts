@@ -55,8 +55,7 @@ export class PartDecoder {
     const { encoding } = this.#strict
     let text: string
     try {
-      // Without `stream`, Node 20 and some later versions take the euro sign of Windows-1252 for a control character.
-      text = this.#strict.decode(part, { stream: !isLast || encoding === 'windows-1252' })
+      text = this.#strict.decode(part, { stream: !isLast })
     } catch (cause) {
       const [before = ''] = this.#lenient.decode(part).split('\ufffd', 1)
       const shown = before

@@ -9,7 +9,7 @@ import { Process } from '../../api/actor/process/process.ts'
 import type { ProcessContext } from '../../api/actor/process/program.ts'
 import type { Target } from '../../api/actor/process/target.ts'
 import { type AsyncContexts, type Forgotten, PRESENT } from '../../api/entity/run/context.ts'
-import { createDetached } from '../system/async-context.ts'
+import { detach } from '../system/async-context.ts'
 import { RUNTIME } from '../system/runtime.ts'
 
 const OWNER = Symbol('actor')
@@ -23,8 +23,8 @@ let guard: Forgotten | undefined
 let isTracking = false
 
 /**
- * Begins to track promises, at the first actor or entity of the program. `AsyncLocalStorage` could do the same, but it makes each
- * promise several times slower on Node 20 and 22.
+ * Begins to track promises, at the first actor or entity of the program. An `AsyncLocalStorage` would need a new
+ * context for each message.
  */
 export function trackProcesses(): ProcessContext {
   // Bun has no hooks for promises.
@@ -89,7 +89,7 @@ export const ASYNC_CONTEXTS: AsyncContexts = {
   capture,
   run(context, work, forgotten) {
     if (context === PRESENT) return guarded(work, forgotten)
-    const resource = (context as AsyncResource | undefined) ?? createDetached(capture)
+    const resource = (context as AsyncResource | undefined) ?? detach(capture)
     return resource.runInAsyncScope(guarded<ReturnType<typeof work>>, undefined, work, forgotten)
   },
 }

@@ -25,40 +25,10 @@ export function tracingOf(program: ProgramTelemetry): NonNullable<TroupeParts['t
   return { service: program.service, scopes: TRACE_SCOPES, sdk, stamp, rootRatio, withheld }
 }
 
-/**
- * Follows the code of traced handlers through their promises.
- *
- * Before Node 24, an `AsyncLocalStorage` that is in use makes every promise of the process slower. So this class uses
- * one only while traced code runs.
- */
-class AsyncTraceScopes implements TraceScopes {
-  readonly #storage = new AsyncLocalStorage<TraceScope>()
-  #running = 0
-  readonly #end = (): void => this.#ended()
+const SCOPES = new AsyncLocalStorage<TraceScope>()
 
-  current(): TraceScope | undefined {
-    return this.#running === 0 ? undefined : this.#storage.getStore()
-  }
-
-  run<Result>(scope: TraceScope, work: () => Result): Result {
-    this.#running++
-    let result: Result
-    try {
-      result = this.#storage.run(scope, work)
-    } catch (error) {
-      this.#ended()
-      throw error
-    }
-    if (result instanceof Promise) result.then(this.#end, this.#end)
-    else this.#ended()
-    return result
-  }
-
-  #ended(): void {
-    this.#running--
-    if (this.#running === 0) this.#storage.disable()
-  }
+/** Follows the code of traced handlers through their promises. All Troupes of the process share it. */
+export const TRACE_SCOPES: TraceScopes = {
+  current: () => SCOPES.getStore(),
+  run: (scope, work) => SCOPES.run(scope, work),
 }
-
-/** The trace scopes that all Troupes of the process share. */
-export const TRACE_SCOPES: TraceScopes = new AsyncTraceScopes()

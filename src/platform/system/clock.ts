@@ -14,7 +14,7 @@ import {
   type Timer,
   type WallMillis,
 } from '../../base/time.ts'
-import { createDetached, detach } from './async-context.ts'
+import { detach } from './async-context.ts'
 
 /** The functions that time comes from: those of Node, or the globals, which a test may have replaced by fake timers. */
 export type TimeSource = Pick<typeof globalThis, 'clearTimeout' | 'setImmediate' | 'setTimeout'> & {
@@ -121,7 +121,7 @@ export class RealScheduler implements Scheduler {
 
   defer(task: () => void): void {
     const create = (): unknown => this.#source.setImmediate(task)
-    if (this.#source.setImmediate === NODE.setImmediate) createDetached(create)
+    if (this.#source.setImmediate === NODE.setImmediate) detach(create)
     else this.#deferFaked(task)
   }
 
@@ -133,7 +133,7 @@ export class RealScheduler implements Scheduler {
       isDue = false
       task()
     }
-    createDetached(() => [this.#source.setImmediate(once), NODE.setImmediate(once)])
+    detach(() => [this.#source.setImmediate(once), NODE.setImmediate(once)])
   }
 
   afterPromises(task: () => void): void {
@@ -160,7 +160,7 @@ export class RealScheduler implements Scheduler {
     const now = this.#clock.now()
     const delay = Math.min(Math.max(0, Math.ceil(earliest - now - ROUNDING_MS)), LONGEST_TIMER_MS)
     this.#wakesAt = Math.max(now + delay, Math.min(earliest, now + delay + ROUNDING_MS))
-    this.#armed = createDetached(() => this.#source.setTimeout(() => this.#run(), delay))
+    this.#armed = detach(() => this.#source.setTimeout(() => this.#run(), delay))
     this.#armed.unref()
   }
 

@@ -8,7 +8,7 @@ interface CompileCache {
   getCompileCacheDir?(): string | undefined
 }
 
-/** Node's cache of compiled code on the disk. Node 22.8 and later have these functions. */
+/** Node's cache of compiled code on the disk. Deno lacks these functions. */
 export const COMPILE_CACHE: CompileCache = module as CompileCache
 
 /**

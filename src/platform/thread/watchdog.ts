@@ -71,7 +71,7 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
   })
   // Do not report while a debugger stops the event loop on purpose, or without an open program, which could be harmed.
   reviewExemption = () =>
-    void Atomics.store(signs, SIGN.isExempt, Number(inspector?.url() !== undefined || programs.size === 0))
+    void Atomics.store(signs, SIGN.isExempt, Number(inspector.url() !== undefined || programs.size === 0))
   let use = performance.eventLoopUtilization()
   const beat = (): void => {
     const before = use
@@ -131,8 +131,8 @@ export const PROCESS_EVENTS = 'troupe.events'
 
 interface Watcher {
   readonly worker: Worker
-  /** Node's inspector, by which the thread reads the stack. Undefined before Node 22.3. */
-  readonly inspector: typeof Inspector | undefined
+  /** Node's inspector, by which the thread reads the stack. */
+  readonly inspector: typeof Inspector
 }
 
 /**
@@ -141,7 +141,7 @@ interface Watcher {
  */
 function startThread(workerData: WatchdogData): Watcher | undefined {
   try {
-    const inspector = process.getBuiltinModule?.('node:inspector')
+    const inspector = process.getBuiltinModule('node:inspector')
     return { worker: startOwnThread(threadFile('watchdog-thread'), { workerData, name: 'troupe watchdog' }), inspector }
   } catch {
     return undefined

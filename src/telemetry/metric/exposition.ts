@@ -1,6 +1,5 @@
 /** Writes samples of metrics as text for Prometheus, in the format that the request asks for. */
 
-import { groupBy } from '../../base/collection/lists.ts'
 import { BUCKET_BOUNDS } from './buckets.ts'
 import type { Metric } from './catalogue.ts'
 import type { Sample } from './memory.ts'
@@ -45,7 +44,7 @@ function* write(
   format: Format,
   origin: Readonly<Record<string, string>>,
 ): Generator<string> {
-  const families = groupBy(samples, ({ metric }) => metric)
+  const families = Map.groupBy(samples, ({ metric }) => metric)
   const common = Object.entries(origin).map(([name, value]) => label(name, value))
   for (const [metric, family] of families) {
     yield head(metric, format)

@@ -1,6 +1,5 @@
 /** Writes samples of metrics in the format of OTLP/HTTP with JSON (`/v1/metrics`). */
 
-import { groupBy } from '../../base/collection/lists.ts'
 import type { WallMillis } from '../../base/time.ts'
 import { otlpAttributes, otlpTime } from '../export/otlp-value.ts'
 import { BUCKET_BOUNDS } from './buckets.ts'
@@ -23,7 +22,7 @@ export interface ExportOrigin {
 
 /** Encodes one export of metrics: an item of `resourceMetrics` in a request, which can have several of them. */
 export function otlpMetrics(samples: readonly Sample[], origin: ExportOrigin, now: WallMillis): object {
-  const byMetric = groupBy(samples, ({ metric }) => metric.name)
+  const byMetric = Map.groupBy(samples, ({ metric }) => metric.name)
   const times = { startTimeUnixNano: otlpTime(origin.startedAt), timeUnixNano: otlpTime(now) }
   const metrics = Array.from(byMetric.values(), (family) =>
     metricOf(family, times, origin.isDelta === true ? DELTA : CUMULATIVE),

@@ -1,6 +1,5 @@
 /** Writes spans in the format of OTLP/HTTP with JSON (`/v1/traces`). */
 
-import { groupBy } from '../../base/collection/lists.ts'
 import { type Limits, limitedAttributes, type OtlpAttribute, otlpAttributes } from '../export/otlp-value.ts'
 import { type Resource, resourceOf } from '../export/resource.ts'
 import type { SpanKind, SpanRecord } from '../span.ts'
@@ -56,7 +55,7 @@ export function otlpTraces(
   own: Resource = {},
   limits: Limits = {},
 ): OtlpTraces {
-  const byProcess = groupBy(spans, ({ service, instance }) => JSON.stringify([service, instance]))
+  const byProcess = Map.groupBy(spans, ({ service, instance }) => JSON.stringify([service, instance]))
   return { resourceSpans: [...byProcess.values()].map((each) => resourceSpans(each, version, own, limits)) }
 }
 

@@ -195,7 +195,6 @@ export class Tracer implements SpanSink {
   /** Runs code as a part of a trace. */
   run<Result>(scope: TraceScope, work: () => Result): Result {
     const { sdk, scopes } = this.#ports
-    // Use either the SDK's context or `scopes`, because each makes all promises slower before Node 24.
     if (this.#isSdkOn() && sdk?.followsCode === true) return sdk.run(scope, work)
     return scopes === undefined ? work() : scopes.run(scope, work)
   }

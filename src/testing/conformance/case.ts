@@ -2,7 +2,6 @@
 
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { gather } from '../../call/gather.ts'
 import type { Change, KeyRange, ScanOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { has, type Lack, type WholeDriver, wholeDriver } from './lack.ts'
@@ -128,7 +127,7 @@ export async function scanKeys(
   range: KeyRange = WHOLE,
   options: Partial<ScanOptions> = {},
 ): Promise<string[]> {
-  const entries = await gather(driver.maps.scan(map, range, { ...FORWARD, ...options }))
+  const entries = await Array.fromAsync(driver.maps.scan(map, range, { ...FORWARD, ...options }))
   return entries.map(({ key }) => key)
 }
 

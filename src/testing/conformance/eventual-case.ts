@@ -1,7 +1,6 @@
 /** Conformance cases of eventually consistent maps: what a program sees that uses one node. */
 
 import type { Millis } from '../../base/time.ts'
-import { gather } from '../../call/gather.ts'
 import { standing } from '../../call/standing.ts'
 import type { EventualItem, EventualKeyChange, EventualStep, EventualWritten } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, check, checkEqual, checkRejects, relaxed, WHOLE } from './case.ts'
@@ -57,7 +56,7 @@ export const EVENTUAL_CASES: readonly Case[] = casesOf({
     checkEqual((await writeTimed(context, [], HOUR)).hasFound, false, 'a touch of an absent key')
     await writeTimed(context, [{ type: 'newest', value: bytes('one') }], HOUR, true)
     await writeTimed(context, [{ type: 'newest', value: bytes('two') }], 3 * HOUR, true)
-    const [entry] = await gather(driver.eventualMaps.scan(name, WHOLE, SCAN))
+    const [entry] = await Array.fromAsync(driver.eventualMaps.scan(name, WHOLE, SCAN))
     check(isNear(await ttlOf()) && isNear(entry?.ttl), 'reads and scans must tell the time that `keepTtl` has kept')
     checkEqual(valuesOf(entry?.items ?? []), [bytes('two')], 'the items of the scan')
     await write(context, { type: 'newest', value: bytes('three') })
@@ -72,7 +71,7 @@ export const EVENTUAL_CASES: readonly Case[] = casesOf({
     await writeTimed(context, [{ type: 'count', path: '', by: 1 }], SHORT)
     await context.sleep(relaxed(context, 2 * SHORT))
     checkEqual(await read(context, false), [], 'a read')
-    checkEqual(await gather(driver.eventualMaps.scan(name, WHOLE, SCAN)), [], 'a scan')
+    checkEqual(await Array.fromAsync(driver.eventualMaps.scan(name, WHOLE, SCAN)), [], 'a scan')
     checkEqual((await writeTimed(context, [], HOUR)).hasFound, false, 'a touch')
     await write(context, { type: 'count', path: '', by: 2 })
     const sums = (await read(context, false)).map(({ count }) => count?.sum)

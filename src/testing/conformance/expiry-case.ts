@@ -1,7 +1,6 @@
 /** Conformance cases of keys that expire by themselves, and of operations that read and change a key in one step. */
 
 import type { Millis } from '../../base/time.ts'
-import { gather } from '../../call/gather.ts'
 import { standing } from '../../call/standing.ts'
 import type { CountOptions } from '../../contract/contract.ts'
 import { counterBytes, readCounter } from '../../contract/convention/counter.ts'
@@ -38,7 +37,7 @@ export const EXPIRY_CASES: readonly Case[] = expiring({
     await context.sleep(LATE)
     checkNear(await ttlOf(context, 'a'), HOUR - 1, 'the remaining time')
     checkEqual(await ttlOf(context, 'b'), undefined, 'the remaining time of a key without `ttl`')
-    const [a, b] = await gather(driver.maps.scan(map, WHOLE, FORWARD))
+    const [a, b] = await Array.fromAsync(driver.maps.scan(map, WHOLE, FORWARD))
     checkNear(a?.ttl, HOUR - 1, 'the remaining time in a scan')
     checkEqual([a?.value, b?.ttl], [VALUE, undefined], 'the entries of a scan')
   },
@@ -91,7 +90,7 @@ export const EXPIRY_CASES: readonly Case[] = expiring({
     const touched = await driver.expiry.touch(map, 'a', HOUR, { ifRevision })
     check(touched.existed && touched.revision > ifRevision, 'a touch must give a present key a new revision')
     await checkRejects(driver.expiry.touch(map, 'a', 3 * HOUR, { ifRevision }), 'CONFLICT')
-    const [found] = await gather(driver.maps.scan(map, WHOLE, FORWARD))
+    const [found] = await Array.fromAsync(driver.maps.scan(map, WHOLE, FORWARD))
     checkEqual([found?.value, found?.revision], [VALUE, touched.revision], 'the entry')
     checkNear(found?.ttl, HOUR, 'the remaining time')
   },
@@ -165,7 +164,7 @@ export const ATOMIC_CASES: readonly Case[] = casesOf({
       Array.from(counts.keys(), (at) => at + 1),
       'the counts',
     )
-    const [found] = await gather(driver.maps.scan(map, WHOLE, FORWARD))
+    const [found] = await Array.fromAsync(driver.maps.scan(map, WHOLE, FORWARD))
     checkEqual(found && readCounter(found.value), -100, 'the stored count')
     checkEqual(found?.revision, counted.find(({ value }) => value === -100)?.revision, 'the revision')
   },

@@ -1,7 +1,6 @@
 /** Conformance cases of maps and registers: single keys, conditions, scans, and how calls end. */
 
 import { required } from '../../base/assert.ts'
-import { gather } from '../../call/gather.ts'
 import type { KeyRange, StoredValue } from '../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
@@ -232,7 +231,7 @@ export const SCAN_CASES: readonly Case[] = casesOf({
     const value = new Uint8Array(256 * 1024).fill(7)
     const keys = Array.from({ length: 24 }, (_, at) => `large-${String(at).padStart(2, '0')}`)
     await Promise.all(keys.map((key) => context.driver.maps.set(context.name, key, value, {})))
-    const entries = await gather(context.driver.maps.scan(context.name, WHOLE, FORWARD))
+    const entries = await Array.fromAsync(context.driver.maps.scan(context.name, WHOLE, FORWARD))
     checkEqual(
       entries.map(({ key }) => key),
       keys,
@@ -246,7 +245,7 @@ export const SCAN_CASES: readonly Case[] = casesOf({
   async 'a scanned entry has the value and the revision that a read returns'({ driver, name: map }) {
     await driver.maps.set(map, 'a', bytes('old'), {})
     const { revision } = await driver.maps.set(map, 'a', bytes('new'), {})
-    const entries = await gather(driver.maps.scan(map, WHOLE, FORWARD))
+    const entries = await Array.fromAsync(driver.maps.scan(map, WHOLE, FORWARD))
     checkEqual(entries, [{ key: 'a', value: bytes('new'), revision }], 'entries')
   },
   async 'a scan during changes yields each unchanged key once, in order, and no key twice'(context) {

@@ -3,7 +3,6 @@
 import { equalBytes } from '../../base/binary/bytes.ts'
 import { COLD_HEADER } from '../../base/binary/headers.ts'
 import { isTroupeError } from '../../base/error.ts'
-import { gather } from '../../call/gather.ts'
 import type { DeduplicationMode, Delivery, OutgoingMessage } from '../../contract/contract.ts'
 import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
 import { eventually, LEASE_MS, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
@@ -327,7 +326,7 @@ const LEASES: readonly Case[] = queueCases({
     await scene.send('a')
     const consumer = scene.consume()
     for (let attempt = 0; attempt < 2; attempt++) await only(await scene.take(consumer, 1)).retry(0, bytes('{}'), {})
-    const dead = only(await gather(scene.driver.messages.peek(context.name, 'dead', { limit: 10 })))
+    const dead = only(await Array.fromAsync(scene.driver.messages.peek(context.name, 'dead', { limit: 10 })))
     checkEqual([dead.death, dead.attempts, dead.state], ['attempts', 2, 'dead'], 'dead letter')
   },
   async 'later messages of a key do not wait for a dead letter'(scene) {
@@ -350,7 +349,7 @@ const LEASES: readonly Case[] = queueCases({
       'there are two dead letters',
       async () => (await scene.driver.queueAdmin.stats(scene.name, {})).dead === 2,
     )
-    const dead = await gather(scene.driver.messages.peek(scene.name, 'dead', { limit: 2 }))
+    const dead = await Array.fromAsync(scene.driver.messages.peek(scene.name, 'dead', { limit: 2 }))
     checkEqual(
       dead.map(({ death }) => death),
       ['expired', 'expired'],
@@ -506,7 +505,7 @@ export const LARGE_CASES: readonly Case[] = queueCases({
       check(equalBytes(await contentOf(message), payloadOf(2)), `attempt ${attempt} must have the payload`)
       await message.retry(0, new Uint8Array(0), {})
     }
-    const dead = await gather(scene.driver.messages.peek(context.name, 'dead', { limit: 10 }))
+    const dead = await Array.fromAsync(scene.driver.messages.peek(context.name, 'dead', { limit: 10 }))
     checkEqual(
       dead.map((message) => message.id),
       [id],

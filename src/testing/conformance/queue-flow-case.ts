@@ -1,6 +1,5 @@
 /** Conformance cases of queues: flows, and waiting for results. */
 
-import { gather } from '../../call/gather.ts'
 import type { Delivery, EndOfChild, IfDead, InspectedMessage, OutgoingFlow } from '../../contract/contract.ts'
 import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
 import { commit, eventually, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
@@ -161,7 +160,7 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     scene.needs('flows.outcomes')
     scene.needs('messages.forget')
     await loseChild(scene, 'fail')
-    const letters = (): Promise<InspectedMessage[]> => gather(messages.peek(scene.name, 'dead', { limit: 9 }))
+    const letters = (): Promise<InspectedMessage[]> => Array.fromAsync(messages.peek(scene.name, 'dead', { limit: 9 }))
     await eventually(scene, 'the flow is dead', async () => (await letters()).length === 1)
     checkEqual(await messages.forget(scene.name, await letters(), { to: { name: `${scene.name}-other` } }), 0, 'moved')
     checkEqual(await messages.forget(scene.name, await letters(), {}), 1, 'deleted')

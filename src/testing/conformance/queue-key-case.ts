@@ -1,7 +1,6 @@
 /** Conformance cases of queues in which a key is a tenant: its limit, its holds, and the calls of operators. */
 
 import type { Millis } from '../../base/time.ts'
-import { gather } from '../../call/gather.ts'
 import type { Delivery, QueueRules } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, check, checkEqual, checkRejects } from './case.ts'
 import { commit, MESSAGE, only, QueueScene, texts } from './scene.ts'
@@ -20,7 +19,7 @@ async function send(scene: QueueScene, all: string): Promise<void> {
 }
 
 async function listed({ driver, name }: QueueScene, state: 'waiting' | 'delayed' | 'dead'): Promise<string> {
-  return texts(await gather(driver.messages.peek(name, state, { limit: 100 }))).join(' ')
+  return texts(await Array.fromAsync(driver.messages.peek(name, state, { limit: 100 }))).join(' ')
 }
 
 export const KEY_CASES: readonly Case[] = casesOf({

@@ -1,6 +1,5 @@
 /** Conformance cases of queues: limits, operators' calls, commits with effects, and dead letters. */
 
-import { gather } from '../../call/gather.ts'
 import type { InspectedMessage, PeekRange, QueueRules } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, check, checkEqual, checkRejects, named, relaxed } from './case.ts'
 import { commit, eventually, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
@@ -25,7 +24,7 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
   async 'a full queue with `overflow: drop-oldest` takes the new message and makes the oldest a dead letter'(context) {
     const scene = new QueueScene(context, { limit: 2, overflow: 'drop-oldest' })
     for (const text of ['1', '2', '3']) await scene.send(text)
-    const dead = await gather(scene.driver.messages.peek(context.name, 'dead', { limit: 10 }))
+    const dead = await Array.fromAsync(scene.driver.messages.peek(context.name, 'dead', { limit: 10 }))
     checkEqual([texts(dead), dead[0]?.death], [['1'], 'overflow'], 'dead letter')
     const smaller = new QueueScene(context, { limit: 1, overflow: 'drop-oldest' })
     await smaller.send('4')
@@ -125,7 +124,7 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
   },
   async '`peek` returns messages without changing them'(scene) {
     for (const text of ['1', '2', '3']) await scene.send(text)
-    const seen = await gather(scene.driver.messages.peek(scene.name, 'waiting', { limit: 2 }))
+    const seen = await Array.fromAsync(scene.driver.messages.peek(scene.name, 'waiting', { limit: 2 }))
     checkEqual(texts(seen), ['1', '2'], 'the first two')
     checkEqual(only(seen).attempts, 0, 'attempts')
     await scene.checkDrained(['1', '2', '3'], 'messages')
@@ -135,7 +134,7 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
     for (const text of ['1', '2', '3', '4']) ids.push(await scene.send(text))
     const after = ids[1] ?? ''
     const next = (): Promise<InspectedMessage[]> =>
-      gather(scene.driver.messages.peek(scene.name, 'waiting', { limit: 9, after }))
+      Array.fromAsync(scene.driver.messages.peek(scene.name, 'waiting', { limit: 9, after }))
     checkEqual(texts(await next()), ['3', '4'], 'the rest')
     await scene.driver.messages.remove(scene.name, after, {})
     checkEqual(texts(await next()), ['3', '4'], 'the rest behind a message that is gone')
@@ -143,7 +142,7 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
   async 'an engine that lists the messages of consumers names the consumer, the attempt and its start'(scene) {
     const { messages } = scene.driver
     scene.needs('messages.held')
-    const held = (range: PeekRange): Promise<InspectedMessage[]> => gather(messages.held(scene.name, range))
+    const held = (range: PeekRange): Promise<InspectedMessage[]> => Array.fromAsync(messages.held(scene.name, range))
     for (const text of ['1', '2', '3']) await scene.send(text)
     const ann = scene.consume(2, 'ann')
     const [first, second] = await scene.take(ann, 2)
@@ -384,7 +383,7 @@ async function letters(scene: QueueScene, ...contents: readonly string[]): Promi
 }
 
 function deadOf({ driver, name }: QueueScene): Promise<readonly InspectedMessage[]> {
-  return gather(driver.messages.peek(name, 'dead', { limit: 100 }))
+  return Array.fromAsync(driver.messages.peek(name, 'dead', { limit: 100 }))
 }
 
 export const DEAD_LETTER_CASES: readonly Case[] = queueCases({
@@ -412,7 +411,8 @@ export const DEAD_LETTER_CASES: readonly Case[] = queueCases({
     checkEqual(await messages.forget(scene.name, dead, { to }), 3, 'moved')
     checkEqual(await messages.forget(scene.name, dead, { to }), 0, 'moved again')
     checkEqual(await deadOf(scene), [], 'dead letters')
-    const parked = (): Promise<readonly InspectedMessage[]> => gather(messages.peek(to.name, 'waiting', { limit: 9 }))
+    const parked = (): Promise<readonly InspectedMessage[]> =>
+      Array.fromAsync(messages.peek(to.name, 'waiting', { limit: 9 }))
     await eventually(scene, 'all have arrived', async () => (await parked()).length === 3)
     const found = (await parked()).map(({ key, attempts }) => [key, attempts])
     checkEqual(

@@ -4,12 +4,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { compileExample } from '../../../scripts/examples/compile.mjs'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { defineMap, defineTopic, open } from '../../../src/entry/index.ts'
 import { postgres } from '../../../src/entry/postgres.ts'
 import { sizeOf } from '../../campaign.ts'
 import { OUTPUT } from '../../examples/output.ts'
+import { exampleFile } from '../../examples/program.ts'
 import { troupe as command, endAll, freePorts, main, OsProcess, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
 import { hasKafka, KafkaServer } from '../kafka-server.ts'
@@ -24,7 +24,7 @@ const deliveries = defineTopic<string>('deliveries', { partitions: 6 })
 
 describe.skipIf(Postgres.programs() === undefined)('the example for all engines (skipped without PostgreSQL)', () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-migration-'))
-  const example = compileExample(EXAMPLE)
+  const example = exampleFile(EXAMPLE)
   const start = (environment: Record<string, string>): OsProcess =>
     new OsProcess(process.execPath, [example], environment)
   let server: Postgres

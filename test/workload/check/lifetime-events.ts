@@ -1,6 +1,5 @@
 /** The events of single messages, from their send to their end, for `lifetime.ts` and `deduplication.ts` to check. */
 
-import { groupBy } from '../../../src/base/collection/lists.ts'
 import type { Millis } from '../../../src/base/time.ts'
 import type { DeathReason, DeduplicationMode, Overflow } from '../../../src/contract/contract.ts'
 
@@ -99,7 +98,7 @@ export interface Life {
 }
 
 export function byName(lives: readonly Life[]): ReadonlyMap<string, readonly Life[]> {
-  return groupBy(lives, ({ send }) => send.name)
+  return Map.groupBy(lives, ({ send }) => send.name)
 }
 
 /** Returns the id with which the message was accepted or delivered. */

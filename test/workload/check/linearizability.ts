@@ -4,7 +4,6 @@
  */
 
 import { required } from '../../../src/base/assert.ts'
-import { groupBy } from '../../../src/base/collection/lists.ts'
 import type { Operation } from './history.ts'
 import { INITIAL, Register, type State } from './register.ts'
 import { NO_CHOICE, Timeline } from './timeline.ts'
@@ -41,7 +40,7 @@ export interface CheckOptions {
  */
 export function checkLinearizable(operations: readonly Operation[], options: CheckOptions = {}): Verdict {
   let steps = 0
-  for (const [key, ofKey] of groupBy(operations, (operation) => operation.key)) {
+  for (const [key, ofKey] of Map.groupBy(operations, (operation) => operation.key)) {
     const verdict = checkKey(key, ofKey, options.stepLimit ?? 20_000_000)
     steps += verdict.steps
     if (verdict.verdict !== 'linearizable') return { ...verdict, steps }

@@ -1,7 +1,6 @@
 /** Checks locks and elections: no two holders at once, and no write that a fence should have refused. */
 
 import { required } from '../../../src/base/assert.ts'
-import { groupBy } from '../../../src/base/collection/lists.ts'
 import type { Millis } from '../../../src/base/time.ts'
 
 /** The time in which a program held a lock or an office. */
@@ -75,11 +74,11 @@ export type LockEvent = GrantRecord | FencedRecord | VerifyRecord | FinalRecord 
 
 /** Checks the history of locks and elections. Returns a sentence for each broken promise. */
 export function checkLocks(history: readonly LockEvent[]): readonly string[] {
-  const grants = groupBy(
+  const grants = Map.groupBy(
     history.filter((event) => event.type === 'grant'),
     ({ lock }) => lock,
   )
-  const writes = groupBy(
+  const writes = Map.groupBy(
     history.filter((event) => event.type === 'fenced'),
     ({ place }) => place,
   )

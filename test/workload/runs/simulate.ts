@@ -3,7 +3,6 @@
 import { type Mail, mailOf } from '../../../src/api/workflow/history/mail.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/time.ts'
-import { gather } from '../../../src/call/gather.ts'
 import { MacrotaskTurn } from '../../../src/testing/simulation/cluster/cluster.ts'
 import { withoutStacks } from '../../../src/testing/simulation/world/stacks.ts'
 import type { WorkloadResult } from '../runner/simulate-workload.ts'
@@ -50,7 +49,7 @@ export async function simulateRuns(seed: number, options: RunsOptions = {}): Pro
 
 async function play(world: World, callers: Callers, isCrowd: boolean): Promise<void> {
   const { ledger, client, queue } = world
-  const unended = () => gather(client.workflows.list({ state: UNENDED }))
+  const unended = () => Array.fromAsync(client.workflows.list({ state: UNENDED }))
   world.join()
   if (isCrowd) await callers.crowd()
   else await Promise.all([world.strike(FAULTY_MS), ...Array.from({ length: RUNS }, (_, at) => callers.follow(at))])
@@ -68,12 +67,18 @@ async function audit(world: World): Promise<Audit> {
   const runs = new Map<string, StoredRun>()
   for await (const run of client.workflows.list()) {
     const handle = world.handleOf(run)
-    const [status, events, stream] = await Promise.all([handle.status(), handle.history(), gather(handle.stream())])
+    const [status, events, stream] = await Promise.all([
+      handle.status(),
+      handle.history(),
+      Array.fromAsync(handle.stream()),
+    ])
     if (status !== undefined) runs.set(run.id, { status, events, stream })
   }
-  const effects = new Map((await gather(client.map(EFFECTS).scan())).map(({ key, value }) => [key, value]))
-  const dead = await Promise.all(Object.values(workflows).map(({ queue }) => gather(client.queue(queue).deadLetters())))
-  const mail = await gather(client.queue(mailOf('unlisted')).peek())
+  const effects = new Map((await Array.fromAsync(client.map(EFFECTS).scan())).map(({ key, value }) => [key, value]))
+  const dead = await Promise.all(
+    Object.values(workflows).map(({ queue }) => Array.fromAsync(client.queue(queue).deadLetters())),
+  )
+  const mail = await Array.fromAsync(client.queue(mailOf('unlisted')).peek())
   const untaken = new Set(mail.filter(({ value }) => (value as Mail).type === 'start').map(({ key }) => key))
   return { runs, effects, dead: new Set(dead.flat().map(({ key }) => key)), untaken }
 }

@@ -5,7 +5,6 @@ import type { RunStatus, RunSummary } from '../../../src/api/workflow/definition
 import { hasEnded } from '../../../src/api/workflow/history/head.ts'
 import { mailOf } from '../../../src/api/workflow/history/mail.ts'
 import type { Millis } from '../../../src/base/time.ts'
-import { gather } from '../../../src/call/gather.ts'
 import type { Program, ProgramContext } from '../../../src/testing/simulation/cluster/program.ts'
 import type { WorkflowFacts } from '../check/workflows.ts'
 import { type Audited, attempt, auditor, untilEmpty, untilOk } from '../workload.ts'
@@ -71,7 +70,7 @@ class Audit {
       ...[...orders].map(([id, order]) => this.#order(id, order)),
       ...TALLIES.map((id) => this.#tally(id)),
     ])
-    listed.push(...(await untilOk(this.#context, () => gather(troupe.workflows.list()))))
+    listed.push(...(await untilOk(this.#context, () => Array.fromAsync(troupe.workflows.list()))))
     for (const { id } of listed)
       if (!this.#log.runs.some((run) => run.id === id))
         this.#log.faults.push(`${id} is listed, but nobody has started it`)

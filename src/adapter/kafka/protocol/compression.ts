@@ -4,12 +4,6 @@ import { gunzipSync, zstdDecompressSync } from 'node:zlib'
 import { compressionsAlgorithms, Reader } from '@platformatic/kafka'
 import { malformed } from '../../../base/binary/bytes.ts'
 
-/** Functions for formats that this version of Node cannot read. */
-export interface Decompressors {
-  /** Decompresses zstd, such as `decompress` of the package `fzstd`. Node reads zstd itself from version 22.15 on. */
-  readonly zstd?: (bytes: Uint8Array) => Uint8Array
-}
-
 /** The most bytes of a batch after decompression. */
 const BATCH_LIMIT_BYTES: number = 256 * 1024 * 1024
 /** The beginning of the frame of `snappy-java`: `\x82SNAPPY\0`. Two versions follow, then blocks with their length. */
@@ -23,14 +17,13 @@ const SNAPPY_RATIO = 22
  *
  * @param codec the number of the format in the attributes of a batch
  */
-export function decompress(codec: number, bytes: Buffer, { zstd = ownZstd }: Decompressors): Buffer {
+export function decompress(codec: number, bytes: Buffer): Buffer {
   if (codec === 0) return bytes
   if (codec === 1) return gunzipSync(bytes, { maxOutputLength: BATCH_LIMIT_BYTES })
   if (codec === 2) return decompressSnappy(bytes)
   if (codec === 3) return decompressLz4(bytes)
-  if (codec !== 4) throw malformed(`a record batch has the unknown compression ${codec}`)
-  const content = zstd(bytes)
-  return Buffer.from(content.buffer, content.byteOffset, content.length)
+  if (codec === 4) return zstdDecompressSync(bytes, { maxOutputLength: BATCH_LIMIT_BYTES })
+  throw malformed(`a record batch has the unknown compression ${codec}`)
 }
 
 /** Decompresses Snappy, with or without the frame that Java programs write. The client reads only single blocks. */
@@ -56,8 +49,4 @@ function decompressLz4(bytes: Buffer): Buffer {
 function checkSize(bytes: number): void {
   if (bytes > BATCH_LIMIT_BYTES)
     throw malformed(`a record batch must have at most ${BATCH_LIMIT_BYTES} bytes after decompression`)
-}
-
-function ownZstd(bytes: Uint8Array): Uint8Array {
-  return zstdDecompressSync(bytes, { maxOutputLength: BATCH_LIMIT_BYTES })
 }

@@ -7,7 +7,7 @@ import { crc32c } from '../../../base/binary/crc.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { textOfBytes } from '../../shared/value/binary-text.ts'
-import { type Decompressors, decompress } from './compression.ts'
+import { decompress } from './compression.ts'
 import { ForwardReader } from './forward-reader.ts'
 
 export interface KafkaRecord {
@@ -160,21 +160,17 @@ export interface DecodedBatches {
  * Returns the records from this offset on. The last batch may be cut off, and is then ignored. Throws only if the first
  * batch is damaged. Otherwise the records before the damaged batch are returned, and the next request begins with it.
  */
-export function readBatches(
-  { bytes, aborted }: FetchedBatches,
-  from: bigint,
-  decompressors: Decompressors,
-): DecodedBatches {
+export function readBatches({ bytes, aborted }: FetchedBatches, from: bigint): DecodedBatches {
   const records: FetchedRecord[] = []
   const transactions = new Transactions(aborted)
   let end: bigint | undefined
-  for (let at = 0; at + AT.leaderEpoch <= bytes.length; ) {
+  for (let at = 0; at + AT.leaderEpoch <= bytes.length;) {
     const start = at
     at += AT.leaderEpoch + Math.max(0, bytes.readInt32BE(at + AT.length))
     if (at > bytes.length) break
     try {
       const batch = readHead(bytes.subarray(start, at))
-      const found = transactions.hasRecords(batch) ? readRecords(batch, decompressors) : []
+      const found = transactions.hasRecords(batch) ? readRecords(batch) : []
       for (const record of found) if (record.offset >= from) records.push(record)
       end = batch.last + 1n
     } catch (error) {
@@ -247,10 +243,10 @@ function readHead(bytes: Buffer): BatchHead {
   }
 }
 
-function readRecords(batch: BatchHead, decompressors: Decompressors): readonly FetchedRecord[] {
+function readRecords(batch: BatchHead): readonly FetchedRecord[] {
   if (batch.count === 0) return []
   try {
-    return recordsIn(batch, decompress(batch.codec, batch.content, decompressors))
+    return recordsIn(batch, decompress(batch.codec, batch.content))
   } catch (cause) {
     if (isTroupeError(cause, 'UNSUPPORTED')) throw cause
     const said = messageOf(cause)

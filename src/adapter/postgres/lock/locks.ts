@@ -3,7 +3,6 @@
  */
 
 import { performance } from 'node:perf_hooks'
-import { groupBy } from '../../../base/collection/lists.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { endableStream } from '../../../call/endable-iterator.ts'
@@ -89,7 +88,7 @@ export class PostgresLocks implements Locks, Elections {
 
   async locks(options: CallOptions): Promise<readonly LockStatus[]> {
     const candidates = await this.#database.query<Candidate>(options, STATUS, [null])
-    const byName = groupBy(candidates, ({ name }) => textOf(name))
+    const byName = Map.groupBy(candidates, ({ name }) => textOf(name))
     return Array.from(byName, ([name, all]) => statusOf(name, all))
   }
 
@@ -102,7 +101,7 @@ export class PostgresLocks implements Locks, Elections {
     const wakeup = this.#notifier.add(topic)
     const denials = denialRetry(`the observer of '${name}'`)
     try {
-      for (let last = ''; ; ) {
+      for (let last = ''; ;) {
         const candidates = await denials.poll(
           () => this.#database.run<Candidate>(STATUS, [bytesOf(name)], signal),
           signal,

@@ -1,6 +1,5 @@
 /** Stops all actors of a program at its shutdown. */
 
-import { groupBy } from '../../../base/collection/lists.ts'
 import type { Millis } from '../../../base/time.ts'
 import { waitAtMost } from '../../data/waiting.ts'
 import { ENVELOPE, Envelope } from './envelope.ts'
@@ -41,7 +40,7 @@ async function stopAll(program: Program, orderEnd: Millis): Promise<void> {
 }
 
 function byType(processes: Iterable<Process>): Process[][] {
-  return [...groupBy(processes, ({ type }) => type).values()]
+  return [...Map.groupBy(processes, ({ type }) => type).values()]
 }
 
 function stop(process: Process): Promise<unknown> {

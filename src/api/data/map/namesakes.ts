@@ -1,6 +1,5 @@
 /** Namesakes are maps with the same short name and different keys. Mostly a changed definition has made them. */
 
-import { groupBy } from '../../../base/collection/lists.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import {
   type Converting,
@@ -26,7 +25,7 @@ export interface NameProblem {
 }
 
 export function byShortName<Named extends MapIdentity>(maps: readonly Named[]): ReadonlyMap<string, readonly Named[]> {
-  return groupBy(maps, ({ name }) => shortName(name))
+  return Map.groupBy(maps, ({ name }) => shortName(name))
 }
 
 /**

@@ -78,10 +78,7 @@ export class UpdateQueues {
   async enter(line: string, wait: <Result>(before: Promise<Result>) => Promise<Result>): Promise<UpdateSlot> {
     const joined = ++this.#count
     const before = this.#last.get(line)
-    let leave: (handed: WrittenValue | undefined) => void = () => {}
-    const done = new Promise<WrittenValue | undefined>((resolve) => {
-      leave = resolve
-    })
+    const { promise: done, resolve: leave } = Promise.withResolvers<WrittenValue | undefined>()
     const last = before === undefined ? done : before.then(() => done)
     this.#last.set(line, last)
     const slot = new OpenSlot(joined, {

@@ -98,10 +98,7 @@ export class WriteQueues {
       const message = `${WAITING_LIMIT} calls wait for a schema or for earlier calls with their keys already: wait until some have finished`
       throw new TroupeError('OVERLOADED', message)
     }
-    let leave = (): void => {}
-    const own = new Promise<void>((resolve) => {
-      leave = resolve
-    })
+    const { promise: own, resolve: leave } = Promise.withResolvers<void>()
     const left = Promise.all([allLeft(before), own]).then(() => {
       this.#waiting--
       write.previous = undefined

@@ -476,7 +476,7 @@ class NearShards {
     const isNear = (shard: number): boolean =>
       found[shard] === former[shard] && found[shard] !== undefined ? found[shard] : this.#near.has(shard)
     const near = new Set([...found.keys()].filter(isNear))
-    if (near.size === this.#near.size && [...near].every((shard) => this.#near.has(shard))) return
+    if (near.size === this.#near.size && near.isSubsetOf(this.#near)) return
     this.#near = near
     this.#changed(this.all)
   }

@@ -96,7 +96,7 @@ export interface Head {
 
 export type OpenHead = { -readonly [Field in keyof Head]: Head[Field] }
 
-/** Returns a copy that may be changed. It names each field, because a spread takes several times longer on Node 20. */
+/** Returns a copy that may be changed. It names each field, because a spread takes up to twice as long. */
 export function copyOf(head: Head): OpenHead {
   return {
     state: head.state,

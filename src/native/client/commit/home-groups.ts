@@ -48,10 +48,7 @@ export class HomeGroups {
   }
 
   #add(key: string, line: Group[], home: number): Group {
-    let begin = (): void => {}
-    const begun = new Promise<void>((resolve) => {
-      begin = resolve
-    })
+    const { promise: begun, resolve: begin } = Promise.withResolvers<void>()
     const group = { home, size: 0, begun, begin }
     line.push(group)
     this.#advance(key, line)

@@ -1,7 +1,6 @@
 /** Reports deliveries whose handlers ran when the previous process was killed. */
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
-import { groupBy } from '../../../base/collection/lists.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { isOutage } from '../../../call/retry.ts'
@@ -21,7 +20,7 @@ const REPORT_PAUSES: Pauses = { firstMs: 100, longestMs: 5000 }
  * message was settled meanwhile. Settles once every leader that can be reached was told.
  */
 export async function reportLosses(notes: Notes, router: Router): Promise<void> {
-  const groups = groupBy(
+  const groups = Map.groupBy(
     notes.earlier,
     ({ shard, queue, consumer, losses }) => `${shard}\0${queue}\0${consumer}\0${losses}`,
   )
@@ -36,7 +35,7 @@ export async function reportLosses(notes: Notes, router: Router): Promise<void> 
 /** Repeats the reports: an attempt is not counted while another worker has the message. */
 async function tellAgain(lost: readonly Begun[], notes: Notes, router: Router): Promise<void> {
   const backoff = new Backoff(REPORT_PAUSES, router.random)
-  for (let left = lost; left.length > 0; ) {
+  for (let left = lost; left.length > 0;) {
     await pause(router, backoff.next())
     left = await tell(left, notes, router)
   }

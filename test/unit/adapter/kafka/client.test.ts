@@ -52,13 +52,13 @@ test('the client returns a damaged value, while the driver refuses it', () => {
   const bytes = writeBatch([RECORD], SEQUENCE)
   bytes.write('b', bytes.length - 2)
   expect(client.readRecordsBatch(Reader.from(bytes)).records[0]?.value?.toString()).toBe('b')
-  expect(() => readBatches({ bytes, aborted: [] }, 0n, {})).toThrow(expect.objectContaining({ code: 'DATA_DAMAGED' }))
+  expect(() => readBatches({ bytes, aborted: [] }, 0n)).toThrow(expect.objectContaining({ code: 'DATA_DAMAGED' }))
 })
 
 test('the client loses the records before a batch that it cannot read, while the driver returns them', () => {
   const bytes = Buffer.concat([writeBatch([RECORD], SEQUENCE), writeBatch([RECORD], SEQUENCE).fill(7, 22, 23)])
   expect(() => client.readRecordsBatches(Reader.from(bytes))).toThrow('compression')
-  expect(readBatches({ bytes, aborted: [] }, 0n, {}).records).toHaveLength(1)
+  expect(readBatches({ bytes, aborted: [] }, 0n).records).toHaveLength(1)
 })
 
 test("the client cannot read the Snappy frames of Java's producers, while the driver can", () => {
@@ -66,7 +66,7 @@ test("the client cannot read the Snappy frames of Java's producers, while the dr
   const out = Writer.create().append(Buffer.from('82534e41505059000000000100000001', 'hex'))
   for (const text of ['one', 'two']) out.appendBytes(snappy.compressSync(Buffer.from(text)), false)
   expect(() => snappy.decompressSync(out.buffer)).toThrow('unreachable')
-  expect(decompress(2, out.buffer, {}).toString()).toBe('onetwo')
+  expect(decompress(2, out.buffer).toString()).toBe('onetwo')
 })
 
 test('the client escapes only the first comma of a name for SCRAM', () => {

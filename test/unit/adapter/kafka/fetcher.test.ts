@@ -34,7 +34,7 @@ test('when a reader of Kafka loses the partition whose records have filled its b
   const cluster = { leaderOf: () => LEADER, connect: async () => ({ send }), disconnect: () => {} }
   const arrived = vi.fn<() => void>()
   const events = { arrived, failed: () => {} }
-  const fetcher = new Fetcher(cluster as unknown as KafkaCluster, 'test', {}, events)
+  const fetcher = new Fetcher(cluster as unknown as KafkaCluster, 'test', events)
   const large = fetcher.add(LARGE, 0n)
   const small = fetcher.add(SMALL, 0n)
   await expect.poll(() => large.records.length).toBe(1)
@@ -50,7 +50,7 @@ test('a reader of Kafka does not begin again when it has passed the end that a s
   const connect = vi.fn<() => Promise<unknown>>().mockReturnValueOnce(broken)
   connect.mockImplementation(() => new Promise(() => offsets.push(cursor.next)))
   const cluster = { ...LOOKING, connect }
-  const fetcher = new Fetcher(cluster as unknown as KafkaCluster, 'test', {}, { arrived: () => {}, failed: () => {} })
+  const fetcher = new Fetcher(cluster as unknown as KafkaCluster, 'test', { arrived: () => {}, failed: () => {} })
   const cursor = fetcher.add(SMALL, 5n)
   await expect.poll(() => offsets).toEqual([5n])
   fetcher.close()
@@ -62,12 +62,11 @@ test('a reader of Kafka reports the offsets that were deleted before it read the
     answers.length === 0 ? new Promise(() => {}) : Promise.resolve(answers.splice(0))
   const cluster = { ...LOOKING, warn: () => {}, connect: async () => ({ send }) }
   const skipped = vi.fn<() => void>()
-  const fetcher = new Fetcher(
-    cluster as unknown as KafkaCluster,
-    'test',
-    {},
-    { arrived: () => {}, failed: () => {}, skipped },
-  )
+  const fetcher = new Fetcher(cluster as unknown as KafkaCluster, 'test', {
+    arrived: () => {},
+    failed: () => {},
+    skipped,
+  })
   const cursor = fetcher.add(SMALL, 1n)
   await expect.poll(() => cursor.next).toBe(3n)
   expect(skipped.mock.calls).toEqual([[SMALL, 1n, 3n]])

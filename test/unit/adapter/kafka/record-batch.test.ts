@@ -1,4 +1,4 @@
-import { gzipSync } from 'node:zlib'
+import { gzipSync, zstdCompressSync } from 'node:zlib'
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
@@ -36,7 +36,7 @@ function written(all: readonly KafkaRecord[]): Buffer {
 test('records are read from a Kafka batch as they were written', { tags: 'long' }, async () => {
   await fc.assert(
     fc.property(records, (all) => {
-      const read = readBatches({ bytes: written(all.map(encoded)), aborted: [] }, 0n, {})
+      const read = readBatches({ bytes: written(all.map(encoded)), aborted: [] }, 0n)
       expect(read.records).toEqual(all.map((each, at) => ({ ...each, offset: BigInt(at) })))
       expect(read.end).toBe(BigInt(all.length))
     }),
@@ -59,20 +59,20 @@ test('records in a Kafka batch never take more bytes than the driver has compute
 
 test('if a record batch from Kafka is cut off at its end, the driver reads on after the last whole batch', () => {
   const one = written([{ key: undefined, value: Buffer.from('a'), headers: [], time: 1 }])
-  const read = readBatches({ bytes: Buffer.concat([one, one.subarray(0, -1)]), aborted: [] }, 0n, {})
+  const read = readBatches({ bytes: Buffer.concat([one, one.subarray(0, -1)]), aborted: [] }, 0n)
   expect([read.records.length, read.end]).toEqual([1, 1n])
 })
 
 test('the driver drops records before the requested offset, because a Kafka broker always returns whole batches', () => {
   const value = (text: string) => ({ key: undefined, value: Buffer.from(text), headers: [], time: 1 })
-  const read = readBatches({ bytes: written(['a', 'b', 'c'].map(value)), aborted: [] }, 2n, {})
+  const read = readBatches({ bytes: written(['a', 'b', 'c'].map(value)), aborted: [] }, 2n)
   expect(read.records.map((each) => [each.offset, each.value?.toString()])).toEqual([[2n, 'c']])
 })
 
 test('a batch with a damaged byte is refused with DATA_DAMAGED', () => {
   const damaged = written([{ key: undefined, value: Buffer.from('a'), headers: [], time: 1 }])
   damaged[damaged.length - 2] = 0x7f
-  expect(() => readBatches({ bytes: damaged, aborted: [] }, 0n, {})).toThrow(
+  expect(() => readBatches({ bytes: damaged, aborted: [] }, 0n)).toThrow(
     expect.objectContaining({ code: 'DATA_DAMAGED' }),
   )
 })
@@ -90,12 +90,7 @@ function batchOf(content: Uint8Array, { codec = 0, count = 1 } = {}): Buffer {
   return batch
 }
 
-/** A function for zstd that fails like that of Node or of the package `fzstd`. */
-const zstd = (): never => {
-  throw new Error('invalid zstd data')
-}
-
-const read = (bytes: Buffer) => readBatches({ bytes, aborted: [] }, 0n, { zstd })
+const read = (bytes: Buffer) => readBatches({ bytes, aborted: [] }, 0n)
 const DAMAGED = expect.objectContaining({
   code: 'DATA_DAMAGED',
   message: expect.stringContaining('read on from offset 1'),
@@ -109,7 +104,7 @@ function outcomeOf(bytes: Buffer): string {
   }
 }
 
-/** The same record, compressed in each way that needs no compressor. */
+/** The same record, compressed in each way. */
 const COMPRESSED = [
   { codec: 1, content: gzipSync(CONTENT) },
   { codec: 2, content: Buffer.concat([Buffer.from([CONTENT.length, (CONTENT.length - 1) << 2]), CONTENT]) },
@@ -121,6 +116,7 @@ const COMPRESSED = [
       Buffer.alloc(4),
     ]),
   },
+  { codec: 4, content: zstdCompressSync(CONTENT) },
 ]
 
 test('compressed records of Kafka whose end is missing are refused with DATA_DAMAGED and the offset after them', () => {

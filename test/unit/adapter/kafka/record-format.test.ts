@@ -14,7 +14,7 @@ const format = new RecordFormat('troupe')
 function stored(record: Partial<NewRecord>, producer: bigint): FetchedRecord {
   const whole = { key: undefined, value: undefined, headers: [], time: 1, ...record }
   const bytes = writeBatch([whole], { producer, epoch: 0, first: 0 })
-  return readBatches({ bytes, aborted: [] }, 0n, {}).records[0] as FetchedRecord
+  return readBatches({ bytes, aborted: [] }, 0n).records[0] as FetchedRecord
 }
 
 const read = (record: Partial<NewRecord>, producer: bigint) => format.fromKafka(stored(record, producer), 'orders', 0)

@@ -9,7 +9,6 @@
 
 import { equalBytes } from '../../../../base/binary/bytes.ts'
 import type { Dot } from '../../../../base/causality/dot.ts'
-import { groupBy } from '../../../../base/collection/lists.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { competes, type EventualItem, isDead, KIND } from '../../../../contract/model/eventual/item.ts'
 import { isValue } from './draft.ts'
@@ -99,7 +98,7 @@ function isContested(items: readonly EventualItem[]): boolean {
 
 /** The items that compete with different values for their place. */
 export function contestedItems(items: readonly EventualItem[]): readonly EventualItem[] {
-  const places = groupBy(items.filter(isValue), ({ path }) => path)
+  const places = Map.groupBy(items.filter(isValue), ({ path }) => path)
   return [...places.values()].filter((competitors) => isContested(competitors)).flat()
 }
 

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
-import { gather } from '../../../../../src/call/gather.ts'
 import { countOf, DAY, expectRetention } from '../../../../retention.ts'
 import { openWorld } from '../world.ts'
 
@@ -26,7 +25,9 @@ test('a group that waits for a batch is told of a loss, although no record follo
   await topic.reset('slow', 'earliest')
   await topic.publish(1)
   await pass(DAY)
-  await expect(gather(topic.subscribe({ group: 'slow' }))).rejects.toThrow('troupe topic reset short slow --to 0:1')
+  await expect(Array.fromAsync(topic.subscribe({ group: 'slow' }))).rejects.toThrow(
+    'troupe topic reset short slow --to 0:1',
+  )
   expect((await topic.groups())[0]?.members).toEqual([])
 })
 
@@ -53,5 +54,5 @@ test('`history: true` keeps the limits that another definition has given the his
   other.work(() => {})
   await other.send('new')
   await pass(1000)
-  expect((await gather(other.history())).map(({ value }) => value)).toEqual(['new', 'old'])
+  expect((await Array.fromAsync(other.history())).map(({ value }) => value)).toEqual(['new', 'old'])
 })
