@@ -1,7 +1,7 @@
 # An image that runs one node: `troupe start`. Build it in a checkout:
 #   docker build --tag troupe:local .
 # The Helm chart in deploy/chart and the file for Docker Compose in examples/deploy use it.
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /source
 COPY . .
 RUN npm ci && npm run pack
@@ -9,9 +9,9 @@ WORKDIR /opt/troupe
 # The client of S3 is for the option `backup`.
 # The file has one version, which hadolint cannot see.
 # hadolint ignore=DL3016
-RUN npm install --prefix . --ignore-scripts --no-audit --no-fund /source/troupe-*.tgz @aws-sdk/client-s3@3.1194.0
+RUN npm install --prefix . --ignore-scripts --no-audit --no-fund /source/troupe-*.tgz @aws-sdk/client-s3@3.1203.0
 
-FROM node:24-slim
+FROM node:26-slim
 COPY --from=build /opt/troupe/node_modules /opt/troupe/node_modules
 # A new volume takes its owner from this folder.
 RUN install -d -o 1000 -g 1000 /data

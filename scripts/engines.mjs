@@ -94,7 +94,7 @@ function buildWithGo(program, module, version) {
   if (existsSync(built) || !has('go')) return
   const folder = join(cache, program)
   mkdirSync(folder, { recursive: true })
-  writeFileSync(join(folder, 'go.mod'), 'module engines\n\ngo 1.24\n')
+  writeFileSync(join(folder, 'go.mod'), 'module engines\n\ngo 1.27\n')
   attempt('go', ['get', '-tool', `${module}@${version}`], {}, folder)
   attempt('go', ['build', '-o', built, module], {}, folder)
 }

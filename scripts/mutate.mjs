@@ -14,8 +14,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
-/** The last major version that runs on Node 20. */
-const VERSION = '9.6.1'
+const VERSION = '10.3.0'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const cache = join(root, 'node_modules/.cache', `stryker-${VERSION}`)

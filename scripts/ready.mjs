@@ -41,11 +41,8 @@ if (goal !== 'install') {
 }
 
 function refuseOldNode() {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-  if (major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 19)) return
-  console.error(
-    `Troupe needs Node 20.19 and newer, or 22.2 and newer; this is ${process.versions.node} (${process.execPath}).`,
-  )
+  if (Number.parseInt(process.versions.node, 10) >= 26) return
+  console.error(`Troupe needs Node 26 or newer; this is ${process.versions.node} (${process.execPath}).`)
   process.exit(1)
 }
 

@@ -14,7 +14,7 @@ int fsync(int file) { return delayed(syscall(SYS_fsync, file)); }
 int fdatasync(int file) { return delayed(syscall(SYS_fdatasync, file)); }
 
 ssize_t pwrite64(int file, const void *bytes, size_t length, off64_t position) {
-  int syncs = fcntl(file, F_GETFL) & O_DSYNC;
+  bool syncs = fcntl(file, F_GETFL) & O_DSYNC;
   long written = syscall(SYS_pwrite64, file, bytes, length, position);
   return syncs ? delayed(written) : written;
 }

@@ -12,9 +12,9 @@ import { find } from './built.mjs'
  */
 export function slowDownSyncs(site, ms) {
   if (process.platform !== 'linux' || !find('cc'))
-    throw new Error('--sync-ms needs Linux and a C compiler (Debian: apt-get install gcc)')
+    throw new Error('--sync-ms needs Linux and a compiler for C23, such as GCC 16')
   const library = join(site.directory, 'slow-disk.so')
   const source = fileURLToPath(new URL('./slow-disk.c', import.meta.url))
-  execFileSync('cc', ['-shared', '-fPIC', `-DDELAY_US=${Math.round(1000 * ms)}`, '-o', library, source])
+  execFileSync('cc', ['-std=c23', '-shared', '-fPIC', `-DDELAY_US=${Math.round(1000 * ms)}`, '-o', library, source])
   process.env.LD_PRELOAD = library
 }

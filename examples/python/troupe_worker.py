@@ -1,4 +1,4 @@
-"""A worker for a queue of Troupe, over the HTTP API. It needs Python 3.9 and no packages."""
+"""A worker for a queue of Troupe, over the HTTP API. It needs Python 3.15 and no packages."""
 
 import http.client
 import json
