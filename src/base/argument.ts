@@ -52,7 +52,7 @@ export function shown(value: unknown): string {
   try {
     if (Array.isArray(value)) return value.length === 0 ? 'an empty array' : 'an array'
     const type = Object.prototype.toString.call(value).slice('[object '.length, -1)
-    if (type !== 'Object' && /^\w{1,64}$/.test(type)) return `${/^[AEIO]/.test(type) ? 'an' : 'a'} ${type}`
+    if (type !== 'Object' && /^[\w.]{1,64}$/.test(type)) return `${/^[AEIO]/.test(type) ? 'an' : 'a'} ${type}`
   } catch {
     // Ignore an error that a proxy or a getter of the object has thrown.
   }
@@ -77,9 +77,13 @@ export function refuseUnknownOptions(what: string, options: object, known: Reado
   if (typeof options !== 'object' || options === null) {
     throw badArgument(`the options of ${what}`, 'an object', options)
   }
+  let isEmpty = true
   for (const name in options) {
     if (!known.has(name)) throw invalidArgument(unknownName(`${what} has no option`, name, known))
+    isEmpty = false
   }
+  // A date or a `Temporal.Duration` has no fields, so it would pass for no options.
+  if (isEmpty && 'toJSON' in options) throw badArgument(`the options of ${what}`, 'a plain object', options)
 }
 
 export function checkTime(name: string, value: WallMillis): void {

@@ -6,8 +6,8 @@ import { badArgument } from '../base/argument.ts'
 import type { Log } from '../telemetry/log/log.ts'
 import { secretsOf } from './network/secret-file.ts'
 import { COMMAND } from './system/command.ts'
-import { cleanEnvironment, unusualPaths, withHome } from './system/variables.ts'
 import { refuseOldNode } from './system/runtime.ts'
+import { cleanEnvironment, unusualPaths, withHome } from './system/variables.ts'
 
 const PATHS = ['dataDir', 'secretFile', 'tlsCertificate', 'tlsKey', 'tlsAuthority'] as const
 /** `node --env-file` reads a file in UTF-16 as one variable, whose name begins like this. */

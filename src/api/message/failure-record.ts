@@ -18,7 +18,7 @@ export interface FailureRecord {
   readonly stack?: string
   /** One line for each cause, outermost first. */
   readonly causes?: readonly string[]
-  /** One line for each error that an `AggregateError` holds, up to 16. */
+  /** One line for each error that an `AggregateError` or a `SuppressedError` holds, up to 16. */
   readonly errors?: readonly string[]
   /** The places where the value did not fit its schema. */
   readonly issues?: unknown
@@ -49,7 +49,7 @@ export function failureRecord(thrown: unknown): FailureRecord {
   const details = field(thrown, 'details')
   const issues = typeof details === 'object' && details !== null ? field(details, 'issues') : undefined
   const causes = causesOf(thrown)
-  const errors = field(thrown, 'errors')
+  const errors = errorsIn(thrown)
   return {
     ...headOf(thrown),
     ...(typeof code === 'string' || typeof code === 'number' ? { code: cut(String(code), 64) } : {}),
@@ -130,11 +130,17 @@ function statusOf(thrown: unknown): number | undefined {
     .find((status): status is number => Number.isInteger(status) && Number(status) >= 200 && Number(status) < 600)
 }
 
-/** Describes an error in one line, with those that an `AggregateError` holds. */
+/** The errors that an `AggregateError` or a `SuppressedError` holds, in the order in which they were thrown. */
+function errorsIn(thrown: object): unknown {
+  const isSuppressing = field(thrown, 'name') === 'SuppressedError'
+  return isSuppressing ? [field(thrown, 'suppressed'), field(thrown, 'error')] : field(thrown, 'errors')
+}
+
+/** Describes an error in one line, with those that it holds. */
 function lineOf(thrown: unknown): string {
   if (typeof thrown !== 'object' || thrown === null) return cut(`${typeof thrown}: ${textOf(thrown)}`, LINE_LIMIT)
   const { name, message } = headOf(thrown)
-  const errors = field(thrown, 'errors')
+  const errors = errorsIn(thrown)
   const held = isList(errors) ? errors.slice(0, MOST_ERRORS).map((error) => textOf(error)) : []
   return cut([`${name}: ${message}`, ...held].join('; '), LINE_LIMIT)
 }

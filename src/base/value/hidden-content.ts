@@ -6,6 +6,11 @@ import { isTroupeError } from '../error.ts'
 /** The fields of an error that every encoding of errors has. */
 export const ERROR_FIELDS: ReadonlySet<string> = new Set(['name', 'message', 'cause', 'errors', 'stack'])
 
+/** The fields in which a `SuppressedError` holds its two errors. `using` throws one if the disposal fails, too. */
+export function heldFields({ name }: Error): readonly string[] {
+  return name === 'SuppressedError' ? ['error', 'suppressed'] : []
+}
+
 /** Matches the use of a private name, unless it is called. */
 const PRIVATE_NAME = /\.#([\p{ID_Continue}$]+)(?![\p{ID_Continue}$(])/gu
 /** Matches the declaration of a private field of instances. */
@@ -174,6 +179,7 @@ function droppedNames(value: object, kind: string): readonly string[] {
 function droppedOfError(error: Error, keepsFields: boolean): readonly string[] {
   const dropped = Object.entries(Object.getOwnPropertyDescriptors(error)).filter(([name, { enumerable, value }]) => {
     if (ERROR_FIELDS.has(name)) return name === 'errors' && enumerable && error.name !== 'AggregateError'
+    if (heldFields(error).includes(name)) return false
     return enumerable ? !keepsFields : typeof value !== 'function' && !name.startsWith('_')
   })
   return dropped.some(([name]) => name === 'code') ? ['code'] : dropped.map(([name]) => name)

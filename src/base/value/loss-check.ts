@@ -2,7 +2,7 @@
 
 import { RecentNames } from '../collection/recent-names.ts'
 import { messageOf, TroupeError } from '../error.ts'
-import { classOf, HiddenContent, kindOf } from './hidden-content.ts'
+import { classOf, HiddenContent, heldFields, kindOf } from './hidden-content.ts'
 import { ValueSize } from './value-size.ts'
 
 /** How many objects of a shape are examined before sampling begins. */
@@ -167,6 +167,7 @@ function* partsOf(value: object, keepsErrors: boolean): Iterable<readonly [step:
     const { name, cause, errors } = value as AggregateError
     yield ['.cause', cause]
     if (name === 'AggregateError') yield ['.errors', errors]
+    for (const field of heldFields(value as Error)) yield [`.${field}`, Reflect.get(value, field)]
   }
   if (kind === 'Object' || Array.isArray(value) || (kind === 'Error' && keepsErrors))
     for (const [key, part] of Object.entries(value)) if (isObject(part)) yield [pathOf('', value, key), part]

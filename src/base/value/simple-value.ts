@@ -1,5 +1,5 @@
 import { VALUE_LIMIT_DEPTH } from '../limit.ts'
-import { ERROR_FIELDS } from './hidden-content.ts'
+import { ERROR_FIELDS, heldFields } from './hidden-content.ts'
 import type { LossCheck } from './loss-check.ts'
 import { ValueSize } from './value-size.ts'
 
@@ -129,6 +129,7 @@ export class SimpleCheck {
       for (const item of value) if (!this.#isKept(item, depth + 1)) return false
     } else if (value instanceof Error) {
       this.#hasError = true
+      if (heldFields(value).length > 0) return false
       if (this.#isStrict && Object.keys(value).some((field) => !ERROR_FIELDS.has(field))) return false
       const { name, message, cause } = value
       return !(String(name) in Object.prototype) && this.#areItemsKept([name, message, cause], depth)

@@ -5,7 +5,7 @@
 
 import { isTroupeError, TroupeError } from '../error.ts'
 import { VALUE_LIMIT_DEPTH } from '../limit.ts'
-import { classOf, ERROR_FIELDS, kindOf } from './hidden-content.ts'
+import { classOf, ERROR_FIELDS, heldFields, kindOf } from './hidden-content.ts'
 import { refusal } from './loss-check.ts'
 import { isCommonName, UNSTORABLE } from './simple-value.ts'
 import { ValueSize } from './value-size.ts'
@@ -139,7 +139,8 @@ export class TableBuilder implements ValueTable {
       this.isPlain = false
       return [STAND_IN, standIn]
     }
-    if (UNSTORABLE in value) this.#refuse(String(value[UNSTORABLE]), at, '')
+    // Node's `localStorage` claims to have each symbol.
+    if (UNSTORABLE in value) this.#refuse(String(value[UNSTORABLE] ?? 'is no plain data'), at, '')
     const type = Object.prototype.toString.call(value).slice('[object '.length, -1)
     if (Array.isArray(value)) return this.#array(value, at)
     if (value instanceof Error || type === 'Error') return this.#error(value as Error, at)
@@ -196,12 +197,12 @@ export class TableBuilder implements ValueTable {
     if (name === 'AggregateError' || name in Object.prototype) this.isPlain = false
     const cells = [this.#cell(value.cause, at, '.cause'), this.#cell(errors, at, '.errors')]
     const row = [ERROR, this.#text(name), this.#text(String(value.message)), ...cells]
-    if (this.#standIns === undefined) return row
-    const fields = Object.entries(value).filter(([field]) => !ERROR_FIELDS.has(field))
+    const added = this.#standIns === undefined ? [] : Object.keys(value).filter((field) => !ERROR_FIELDS.has(field))
+    const fields = [...new Set([...heldFields(value), ...added])]
     if (fields.length === 0) return row
     this.isPlain = false
     const outcome = isTroupeError(value) ? value.outcome : undefined
-    const items = fields.flatMap(([field, item]) => [this.#text(field), this.#cell(item, at, `.${field}`)])
+    const items = fields.flatMap((field) => [this.#text(field), this.#cell(Reflect.get(value, field), at, `.${field}`)])
     return [...row, outcome, ...items]
   }
 
@@ -285,12 +286,16 @@ function fill(value: unknown, row: Row, read: (cell: Cell) => unknown): void {
       const held = read(cells[at + 2])
       if (held !== undefined) define(value, name, held, false)
     }
-    for (let at = 5; at < cells.length; at += 2) define(value, textOf(cells[at]), read(cells[at + 1]))
+    for (let at = 5; at < cells.length; at += 2) {
+      const name = textOf(cells[at])
+      define(value, name, read(cells[at + 1]), !heldFields(value as Error).includes(name))
+    }
   }
 }
 
 function errorOf(name: string, message: string): Error {
   if (name === 'AggregateError') return new AggregateError([], message)
+  if (name === 'SuppressedError') return new SuppressedError(undefined, undefined, message)
   if (Object.hasOwn(ERRORS, name)) return new ERRORS[name as keyof typeof ERRORS](message)
   const error = new Error(message)
   define(error, 'name', name)

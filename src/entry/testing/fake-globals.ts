@@ -1,4 +1,4 @@
-/** Gives parts of an application their own `Date`, `Math.random` and `crypto.randomUUID` while a simulation runs. */
+/** Gives parts of an application their own time, `Math.random` and `crypto.randomUUID` while a simulation runs. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { FakeGlobals } from '../../testing/workflow/ports.ts'
@@ -31,12 +31,36 @@ function replaceGlobals(): (() => void)[] {
   })
   return [
     replace(globalThis, 'Date', date),
+    ...replaceTemporalNow(),
     replace(Math, 'random', () => FAKE_GLOBALS.getStore()?.random('Math.random()').next() ?? random()),
     replace(ids, 'randomUUID', () => {
       const source = FAKE_GLOBALS.getStore()?.random('crypto.randomUUID()')
       return source === undefined ? uuid() : uuidOf(source)
     }),
   ]
+}
+
+/** Each function of `Temporal.Now` that reads the clock, and how its result follows from the time in a zone. */
+const TEMPORAL_NOW: Readonly<Record<string, (now: Temporal.ZonedDateTime) => object>> = {
+  instant: (now) => now.toInstant(),
+  zonedDateTimeISO: (now) => now,
+  plainDateTimeISO: (now) => now.toPlainDateTime(),
+  plainDateISO: (now) => now.toPlainDate(),
+  plainTimeISO: (now) => now.toPlainTime(),
+}
+
+function replaceTemporalNow(): (() => void)[] {
+  // Node can be built without `Temporal`.
+  if (!('Temporal' in globalThis)) return []
+  const { Now, Instant } = Temporal
+  return Object.entries(TEMPORAL_NOW).map(([name, convert]) => {
+    const original = Reflect.get(Now, name) as (zone?: Temporal.TimeZoneLike) => object
+    return replace(Now, name, (zone?: Temporal.TimeZoneLike) => {
+      const time = FAKE_GLOBALS.getStore()?.now(`Temporal.Now.${name}()`)
+      if (time === undefined) return original(zone)
+      return convert(Instant.fromEpochMilliseconds(Math.floor(time)).toZonedDateTimeISO(zone ?? Now.timeZoneId()))
+    })
+  })
 }
 
 /** Returns the function that restores the property, unless a test has replaced it once more. */

@@ -56,6 +56,12 @@ describe('a value in an error message', () => {
     expect(values.map(shown)).toEqual(texts)
   })
 
+  test('a duration in the place of the options is refused, and the error message names its type', () => {
+    expect(() => refuseUnknownOptions('set', Temporal.Duration.from({ seconds: 5 }), new Set(['ttl']))).toThrow(
+      'the options of set must be a plain object, got a Temporal.Duration',
+    )
+  })
+
   test('an object whose properties throw does not break the error message about it', () => {
     const { proxy, revoke } = Proxy.revocable({}, {})
     revoke()

@@ -6,7 +6,7 @@ import type { ValueCodec } from '../../../base/value/codec.ts'
 const MOST_FIELDS = 1000
 /** About the bytes that a field needs beside its name and value. */
 const FIELD_BYTES = 12
-const HIDDEN_FIELDS: ReadonlySet<string> = new Set(['message', 'cause', 'errors'])
+const HIDDEN_FIELDS: ReadonlySet<string> = new Set(['message', 'cause', 'errors', 'error', 'suppressed'])
 
 interface Field {
   readonly name: string
@@ -20,7 +20,7 @@ export function storableFields(thrown: unknown, codec: ValueCodec, limit: number
   const copy = {}
   const seen = new Set([thrown])
   let [bytesLeft, fieldsLeft] = [limit, MOST_FIELDS]
-  for (let level = fieldsOf(thrown, copy); level.length > 0; ) {
+  for (let level = fieldsOf(thrown, copy); level.length > 0;) {
     const sized = level.slice(0, fieldsLeft).map((field) => ({ ...field, size: sizeOf(field.value, codec, limit) }))
     fieldsLeft -= sized.length
     level = []

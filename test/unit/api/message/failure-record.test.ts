@@ -31,6 +31,11 @@ describe('a failure record', () => {
     expect(shown(many)?.errors).toHaveLength(4)
   })
 
+  test('a failure record has both errors of a SuppressedError', () => {
+    const both = new SuppressedError(new TypeError('closing'), new RangeError('working'))
+    expect(shown(both)?.errors).toEqual(['RangeError: working', 'TypeError: closing'])
+  })
+
   test('if an error has a list that is too long for a failure record, the record has the first elements of the list', () => {
     const issues = Array.from({ length: 500 }, (_, at) => ({ message: `number ${at} is no text`, path: ['list', at] }))
     const record = shown(Object.assign(new Error('does not fit'), { details: { issues } }))

@@ -43,6 +43,23 @@ describe('ValueCodec', () => {
     expect(roundTrip(value)).toEqual(value)
   })
 
+  test('a SuppressedError comes back with both of its errors', () => {
+    const found = roundTrip(new SuppressedError(new TypeError('closing'), new RangeError('working'), 'both'))
+    expect(found).toBeInstanceOf(SuppressedError)
+    const { message, error, suppressed } = found as SuppressedError
+    expect([message, error, suppressed]).toEqual(['both', new TypeError('closing'), new RangeError('working')])
+  })
+
+  test.each([
+    ['is of type Temporal.Instant', Temporal.Instant.fromEpochMilliseconds(0)],
+    ['is of type Float16Array', Float16Array.of(1.5)],
+    ['is of type DisposableStack', new DisposableStack()],
+    ['is no plain data', sessionStorage],
+  ])('a built-in value that %s is refused', (why, value) => {
+    const refusal = { code: 'UNSERIALIZABLE', message: expect.stringContaining(why) }
+    expect(() => roundTrip({ value })).toThrow(expect.objectContaining(refusal))
+  })
+
   test('encoding a value with the property `__keys__` does not affect the next encoded value', () => {
     // Flat objects are encoded without msgpackr.
     for (const value of [{ seldom: [1], __keys__: 2 }, { seldom: [1] }]) expect(roundTrip(value)).toEqual(value)
