@@ -7,6 +7,7 @@ import { messageOf, TroupeError } from '../../../base/error.ts'
 import { BODY_PARTS_LIMIT, STORED_LIMIT_DEPTH, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
 import { bigintText, readBigint } from '../../../base/value/bigint-text.ts'
 import { asStored } from '../../../base/value/codec.ts'
+import { heldFields } from '../../../base/value/hidden-content.ts'
 import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
 import type { JsonValue } from './answer/basic.ts'
 
@@ -171,8 +172,11 @@ function formOf(value: object, inner: (part: unknown) => JsonValue): JsonValue |
   if (value instanceof Set) return { $set: Array.from(value, inner) }
   if (value instanceof RegExp) return { $regexp: [value.source, value.flags] }
   if (value instanceof Error) {
-    const { name, message, cause } = value
-    return { $error: { name, message, ...(cause === undefined ? {} : { cause: inner(cause) }) } }
+    const held = partsOf(value).flatMap((field) => {
+      const part: unknown = Reflect.get(value, field)
+      return part === undefined ? [] : [[field, inner(part)] as const]
+    })
+    return { $error: { name: value.name, message: value.message, ...Object.fromEntries(held) } }
   }
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (type === 'Date') {
@@ -182,6 +186,11 @@ function formOf(value: object, inner: (part: unknown) => JsonValue): JsonValue |
   return type === 'ArrayBuffer' || type in BUFFERS
     ? { $buffer: [type, toBase64(bytesOf(value as ArrayBuffer | ArrayBufferView))] }
     : undefined
+}
+
+/** The fields of an error that hold other values. */
+function partsOf(error: Error): readonly string[] {
+  return ['cause', ...heldFields(error)]
 }
 
 function objectForm(value: object, inner: (part: unknown) => JsonValue): JsonValue {
@@ -245,14 +254,18 @@ const FORMS: Readonly<Record<string, Reader>> = {
   },
   $error: (json, place) => {
     if (typeof json !== 'object' || json === null) throw badForm('$error', 'an object with name and message', json)
-    const { name, message, cause } = json as Readonly<Record<string, JsonValue>>
+    const { name, message, ...parts } = json as Readonly<Record<string, JsonValue>>
     if (typeof name !== 'string' || typeof message !== 'string') throw badForm('$error', 'a name and a message', json)
     const error = stacklessError(message)
     error.name = name
-    if (cause === undefined) return error
-    // Make the error's cause not enumerable, as if the constructor had set it.
-    const property = { value: fromJson(cause, inside(place, error)), writable: true, configurable: true }
-    return Object.defineProperty(error, 'cause', property)
+    for (const field of partsOf(error)) {
+      const part = parts[field]
+      if (part === undefined) continue
+      // Make the field not enumerable, as if the constructor had set it.
+      const property = { value: fromJson(part, inside(place, error)), writable: true, configurable: true }
+      Object.defineProperty(error, field, property)
+    }
+    return error
   },
   $circular: (json, { above }) => {
     const found = typeof json === 'number' ? above[above.length - json] : undefined

@@ -117,6 +117,11 @@ describe('a part that takes long to convert', () => {
     expect(() => toJson(Object.assign([], { 2000000: 1 }))).toThrow(tooLarge(/holes/))
   })
 
+  test('a SuppressedError keeps both of its errors, also if it is stored again', () => {
+    const found = roundTrip(roundTrip(new SuppressedError(new Error('closing'), 7n, 'both')))
+    expect(found).toMatchObject({ name: 'SuppressedError', error: { message: 'closing' }, suppressed: 7n })
+  })
+
   test('the refusal of a long number shows only its beginning', () => {
     expect(() => parseJson('9'.repeat(100_000))).toThrow(/^.{0,300}$/)
   })
