@@ -31,6 +31,8 @@ export default {
   },
   // The site has its own packages.
   ignore: ['site/**'],
+  // Only the bundle imports `#isolated`: scripts/bundle.mjs writes that import.
+  ignoreIssues: { 'package.json': ['subpaths'] },
   ignoreWorkspaces: ['tools'],
   ignoreDependencies: Object.keys(tools),
   ignoreBinaries: [

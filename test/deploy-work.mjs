@@ -48,7 +48,9 @@ export function defineWork({ defineActor, defineEntity, defineMap, defineQueue, 
     },
   })
   const workflow = defineWorkflow('steps', async (run, /** @type {number} */ duration) => {
-    await run.step('first', async () => void (await sleep(duration)))
+    await run.step('first', async () => {
+      await sleep(duration)
+    })
     await run.step('second', () => {})
   })
   return {
@@ -153,7 +155,11 @@ function startersOf(troupe, work, id) {
     cache: (done) => cached.set(key, id).then(() => cached.get(key).then(done)),
     remember: (done) => cached.remember('page', work.now, { ttl: 1 }).then(done),
     transaction: (done) => transfer(troupe, work).then(done),
-    outbox: () => troupe.transaction((t) => void [t.set(work.accounts, `${id}`, 0), t.publish(work.relayed, id)]),
+    outbox: () =>
+      troupe.transaction((t) => {
+        t.set(work.accounts, `${id}`, 0)
+        t.publish(work.relayed, id)
+      }),
     queue: () => jobs.send(id),
     'keyed queue': () => jobs.send(id, { key }),
     topic: () => troupe.topic(work.events).publish(id),

@@ -326,7 +326,9 @@ const CASES: Readonly<Record<string, Case>> = {
     const troupe = await stage.program()
     await troupe.schedule(reports, 'nightly', { every: day, from }, { value: 'full' })
     const seen: (number | undefined)[] = []
-    troupe.queue(reports).work(({ value }, { dueAt }) => void (value === 'full' && seen.push(dueAt)))
+    troupe.queue(reports).work(({ value }, { dueAt }) => {
+      if (value === 'full') seen.push(dueAt)
+    })
     const times = [1, 2, 3].map((date) => Date.UTC(2020, 0, date, 3))
     const range = { from: Date.UTC(2020, 0, 1, 3), until: Date.UTC(2020, 0, 3, 3) }
     expect(await troupe.schedules.backfill(reports, 'nightly', { ...range, until: range.from })).toEqual([times[0]])

@@ -26,8 +26,9 @@ export class MemoryArchive implements Archive {
 
   list = async (): Promise<readonly StoredFile[]> =>
     [...this.files, ...this.notes, ...this.marks].map(([name, { length }]) => ({ name, bytes: length }))
-  remove = async (name: string): Promise<void> =>
-    void (this.files.delete(name) || this.notes.delete(name) || this.marks.delete(name))
+  remove = async (name: string): Promise<void> => {
+    if (!(this.files.delete(name) || this.notes.delete(name))) this.marks.delete(name)
+  }
   sweep = async (): Promise<void> => {}
   writeNote = async (name: string, text: string): Promise<void> =>
     void (name.endsWith('.mark') ? this.marks : this.notes).set(name, text)

@@ -30,7 +30,7 @@ export async function bare(address, value) {
      */
     consume: async (queue, count) => {
       const key = `bare-${queue}`
-      for (let left = count; left > 0; ) {
+      for (let left = count; left > 0;) {
         const found = await reader.xreadgroup(
           'GROUP',
           'workers',

@@ -34,5 +34,9 @@ export function startTracing(sampled) {
  * @param {number} count
  */
 export function fillInRequests(request, fill, count) {
-  return repeat(Math.ceil(count / CALLS_PER_REQUEST), () => request(async () => void (await fill(CALLS_PER_REQUEST))))
+  return repeat(Math.ceil(count / CALLS_PER_REQUEST), () =>
+    request(async () => {
+      await fill(CALLS_PER_REQUEST)
+    }),
+  )
 }

@@ -24,7 +24,7 @@ export async function benchEntities(site, client, { inflights, seconds, rounds, 
     return opsPerSecond
   }
   for (const workload of WORKLOADS)
-    for (let made = 0; made < firstCalls(seconds); ) made += seconds * (await measure(workload, FIRST_INFLIGHT))
+    for (let made = 0; made < firstCalls(seconds);) made += seconds * (await measure(workload, FIRST_INFLIGHT))
   if (!json) console.log('in flight'.padStart(9), ...WORKLOADS.map((name) => name.padStart(13)), 'ratio'.padStart(7))
   for (const inflight of inflights) {
     /** @type {number[][]} operations per second, by workload */

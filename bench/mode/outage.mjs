@@ -45,7 +45,10 @@ async function killLeader() {
       eventual: troupe.map(defineMap('outage-eventual', { consistency: 'eventual', merge: 'last-writer-wins' })),
       paxos: troupe.map(defineMap('outage-paxos', { consensus: 'paxos' })),
     }
-    for (const map of Object.values(maps)) await eventually(async () => void (await map.set(KEY, 0)), 20_000)
+    for (const map of Object.values(maps))
+      await eventually(async () => {
+        await map.set(KEY, 0)
+      }, 20_000)
     const writers = Object.entries(maps).map(([kind, map]) => ({ kind, pauses: new Pauses(), map }))
     let isOver = false
     const writing = writers.map(async ({ map, pauses }) => {

@@ -93,7 +93,7 @@ async function filledEtcd(site, keys) {
   await repeat(Math.ceil(keys / ETCD_BATCH), putBatch, 16)
   const scan = async (/** @type {number} */ limit) => {
     let found = 0
-    for (let key = Buffer.from(keyOf(0)); ; ) {
+    for (let key = Buffer.from(keyOf(0)); ;) {
       const { kvs, more } = await store.kv.range({ key, range_end: Buffer.from('key.'), limit })
       found += kvs.length
       if (!more) return found

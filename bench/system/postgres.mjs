@@ -77,9 +77,12 @@ export async function connect(connectionString) {
   pool.on('error', () => undefined)
   await eventually(() => pool.query('create table jobs (id bigserial primary key, value bytea)'), 30_000)
   const send = () => pool.query({ name: 'send', text: 'insert into jobs (value) values ($1)', values: [value] })
-  const fill = async (/** @type {number} */ count) =>
-    void (await pool.query('insert into jobs (value) select $1 from generate_series(1, $2)', [value, count]))
-  const end = async () => void (await pool.query('truncate jobs'))
+  const fill = async (/** @type {number} */ count) => {
+    await pool.query('insert into jobs (value) select $1 from generate_series(1, $2)', [value, count])
+  }
+  const end = async () => {
+    await pool.query('truncate jobs')
+  }
   /** @type {import('../harness/system.d.ts').SystemClient} */
   const measured = {
     begin: ({ workload }) =>

@@ -27,19 +27,32 @@ const runs = {
   transaction: transfer,
   'queue.send': ({ queue }) => {
     const sent = queue('bench-send')
-    return { operation: () => sent.send(value), end: async () => void (await sent.purge('all')) }
+    return {
+      operation: () => sent.send(value),
+      end: async () => {
+        await sent.purge('all')
+      },
+    }
   },
   'queue.send keyed': ({ queue }) => {
     const sent = queue('bench-send')
     return {
       operation: (_, sequence) => sent.send(value, { key: keyOf(0, sequence) }),
-      end: async () => void (await sent.purge('all')),
+      end: async () => {
+        await sent.purge('all')
+      },
     }
   },
   'queue.sendAll': ({ queue }, inflight) => {
     const sent = queue('bench-send')
     const values = Array.from({ length: inflight }, () => value)
-    return { operation: () => sent.sendAll(values), batch: inflight, end: async () => void (await sent.purge('all')) }
+    return {
+      operation: () => sent.sendAll(values),
+      batch: inflight,
+      end: async () => {
+        await sent.purge('all')
+      },
+    }
   },
   'queue.receive+ack': receive,
   'queue.roundtrip': roundtrip,

@@ -44,7 +44,7 @@ export default class TestReporter extends DefaultReporter {
     for (const { message, stack, VITEST_TEST_PATH: path } of errors) {
       const text = (stack || message).split('\n').slice(0, STACK_LINES).join('\n')
       count.failed.push(
-        `${path === undefined ? '' : `${relative('.', String(path))}: `}an error outside all tests: ${text}`,
+        `${typeof path === 'string' ? `${relative('.', path)}: ` : ''}an error outside all tests: ${text}`,
       )
     }
     if (process.env.TEST_COUNT !== undefined) writeFileSync(process.env.TEST_COUNT, JSON.stringify(count))

@@ -6,9 +6,7 @@ import type { Millis } from './time.ts'
 
 /** Milliseconds, or a text with units: `'500ms'`, `'30s'`, `'30m'`, `'2h'`, `'7d'` or `'1h30m'`. */
 export type Duration =
-  | Millis
-  | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
-  | `${number}${`d${number}h` | `h${number}m` | `m${number}s`}`
+  Millis | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}` | `${number}${`d${number}h` | `h${number}m` | `m${number}s`}`
 
 const FIRST_PART = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)/
 const UNIT_MS: Readonly<Record<string, Millis>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 }

@@ -79,7 +79,7 @@ export class DenialRetry {
 
   /** Like `run`, for a call that has failed already. */
   async recover<Result>(failure: unknown, call: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
-    for (let error = failure; ; ) {
+    for (let error = failure; ;) {
       if (!this.shouldRetry(error)) throw error
       await pause(this.#ports, this.#policy.pauseMs, signal)
       try {

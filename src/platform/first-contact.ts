@@ -131,7 +131,7 @@ export class FirstContact {
 
   /** Resolves unless `troupe migrate` is filling the engine, or when it has switched. Rejects with `OVERLOADED`. */
   async filled(ask: () => Promise<Bar | undefined>): Promise<void> {
-    for (let bar: Bar | undefined; ; ) {
+    for (let bar: Bar | undefined; ;) {
       bar = await ask().catch((error: unknown) => {
         if (!isTransient(error)) throw error
         return bar

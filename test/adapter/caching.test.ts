@@ -24,7 +24,9 @@ afterAll(endAll)
 
 async function stageOf(connect: () => Promise<unknown>): Promise<Stage> {
   const [one, other] = [(await connect()) as Troupe, (await connect()) as Troupe]
-  onTestFinished(async () => void (await Promise.all([one.close(), other.close()])))
+  onTestFinished(async () => {
+    await Promise.all([one.close(), other.close()])
+  })
   return { one, other, sleep }
 }
 

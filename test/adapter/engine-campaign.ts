@@ -267,7 +267,8 @@ class EngineCampaign {
   async #insist(call: (number: number) => Promise<unknown>, number: number): Promise<void> {
     while (!this.#isOver) {
       try {
-        return void (await call(number))
+        await call(number)
+        return
       } catch {
         this.#resent.add(number)
         await sleep(50)

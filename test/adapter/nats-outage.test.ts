@@ -175,7 +175,7 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     await driver.queues.send(queue, MESSAGE, {})
     const messages = driver.queues.consume(queue, { consumer: 'c', credit: 1 })[Symbol.asyncIterator]()
     const first = (await messages.next()).value
-    for (const from = performance.now(); performance.now() < from + 600; );
+    for (const from = performance.now(); performance.now() < from + 600;);
     await expect(first?.acknowledge({})).rejects.toMatchObject({ code: 'FENCED' })
     expect((await messages.next()).value).toMatchObject({ id: first?.id, attempt: 2 })
     await messages.return?.()

@@ -96,7 +96,9 @@ export class NatsServer extends EngineServer {
   async answer(subject: string, text: string, ignored = 0): Promise<void> {
     const connection = await connectNats({ servers: this.address, reconnect: false })
     let requests = 0
-    const callback = (_: unknown, message: Msg): void => void (requests++ < ignored || message.respond(text))
+    const callback = (_: unknown, message: Msg): void => {
+      if (requests++ >= ignored) message.respond(text)
+    }
     connection.subscribe(subject, { callback })
     await connection.flush()
   }

@@ -18,7 +18,9 @@ export const account = defineEntity('account', {
   handlers: {
     add: (self, /** @type {number} */ by) => (self.state.sum += by),
     remind: (self, /** @type {number} */ delay) => self.setTimer('ring', { delay }),
-    ring: (self) => void self.state.rings++,
+    ring: (self) => {
+      self.state.rings++
+    },
     compute(self, /** @type {number} */ ms) {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
       self.state.sum++

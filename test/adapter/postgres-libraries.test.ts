@@ -144,7 +144,9 @@ describe.skipIf(Postgres.programs() === undefined)('database libraries (skipped 
 
   test('a call in a transaction that Prisma has rolled back after its timeout fails for certain, and names the cause', async () => {
     const prisma = await libraries.Prisma(server.address)
-    onTestFinished(async () => void (await prisma.end()))
+    onTestFinished(async () => {
+      await prisma.end()
+    })
     const queue = troupe.queue(defineQueue<number>('expired'))
     let failure: unknown
     const expire = async (tx: never): Promise<void> => {

@@ -164,7 +164,9 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
     for (const each of both) await each.sql("SET deadlock_timeout = '1h'")
     for (const id of ['0', '1']) await jobs.send(id, { deduplicate: id })
     let ended = 0
-    jobs.work(async ({ value }, { commit }) => void (await both[Number(value)]?.within(commit).then(() => ended++)))
+    jobs.work(async ({ value }, { commit }) => {
+      await both[Number(value)]?.within(commit).then(() => ended++)
+    })
     await expect.poll(() => ended).toBe(2)
     await Promise.all(
       both.map((each, at) =>
@@ -184,7 +186,9 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
     const both = [await begin(), await begin()]
     await parent.jobs.sendFlow('all', (children) => void ['0', '1'].map((at) => children.send(definition, at)))
     let ended = 0
-    jobs.work(async ({ value }, { commit }) => void (await both[Number(value)]?.within(commit).then(() => ended++)))
+    jobs.work(async ({ value }, { commit }) => {
+      await both[Number(value)]?.within(commit).then(() => ended++)
+    })
     await expect.poll(() => ended).toBe(2)
     for (const each of both) await each.sql('COMMIT')
     await expect.poll(() => handled).toEqual(['all'])

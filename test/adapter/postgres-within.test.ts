@@ -153,7 +153,9 @@ describe.skipIf(Postgres.programs() === undefined)('`within` (skipped without Po
     const map = troupe.map(defineMap<number>('notes'))
     await map.set('a', 1)
     const lock = await troupe.lock('held')
-    const actor = await troupe.spawn(async (self: ProcessSelf) => void (await self.receive()))
+    const actor = await troupe.spawn(async (self: ProcessSelf) => {
+      await self.receive()
+    })
     const client = await begin()
     const calls = [
       () => map.remember('b', () => 1),

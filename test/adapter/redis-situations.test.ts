@@ -237,7 +237,9 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     }
     await expect(fill()).rejects.toMatchObject({ code: 'OVERLOADED' })
     let done = 0
-    queue.work(() => void done++)
+    queue.work(() => {
+      done++
+    })
     await until(() => done === sent)
     expect((await troupe.map(notes).get('short'))?.value).toBe('lived')
   })
@@ -298,7 +300,12 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     }
     await expect(fill()).rejects.toMatchObject({ code: 'OVERLOADED' })
     let done = 0
-    queue.work(() => void done++, { concurrency: 3 })
+    queue.work(
+      () => {
+        done++
+      },
+      { concurrency: 3 },
+    )
     await until(() => done === sent)
     await queue.send('there is room again')
   })

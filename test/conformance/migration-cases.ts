@@ -242,7 +242,7 @@ const KEYS: Cases = {
     await program.maps.clear?.('cleared', CALL)
     await program.locks.acquire('lock', LOCK)
     const named = new Set<string>()
-    for (let isComplete = false; !isComplete; ) {
+    for (let isComplete = false; !isComplete;) {
       const changes = await migration.changes(position, CALL)
       for (const { map, key } of changes.keys) named.add(`${map} ${key}`)
       for (const map of changes.maps) named.add(`${map} c`)

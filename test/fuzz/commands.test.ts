@@ -59,7 +59,7 @@ function culpritOf(snapshot: Buffer, entries: readonly Applied[]): string | unde
 
 /** The kind and the body of each command. Its session would drop most mutations as repeats. */
 function* commandsOf(entry: Uint8Array): Generator<Uint8Array> {
-  for (const batch = new BatchReader(entry); batch.next(); ) {
+  for (const batch = new BatchReader(entry); batch.next();) {
     const whole = entry.subarray(batch.reader.at, batch.end)
     yield Buffer.concat([whole.subarray(0, 1), whole.subarray(COMMAND_HEAD_BYTES)])
   }

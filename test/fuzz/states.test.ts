@@ -92,7 +92,7 @@ function observeManifests(check: Check): void {
   })
 }
 
-function runOnSources(): void {
+async function runOnSources(): Promise<void> {
   const words = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'core', '--pool=threads', 'test/fuzz/states']
   const cwd = fileURLToPath(new URL('../../', import.meta.url))
   const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd, encoding: 'utf8', timeout: 500_000 })
@@ -122,5 +122,5 @@ async function checkStates(): Promise<void> {
 
 test('each state that a simulation encodes decodes to itself', { tags: 'long' }, async () => {
   const isCompiled = (await source('base/binary/bytes')).ByteReader !== ByteReader
-  await (isCompiled ? runOnSources() : checkStates())
+  await expect(isCompiled ? runOnSources() : checkStates()).resolves.toBeUndefined()
 })

@@ -55,7 +55,9 @@ export async function startNode(
     [main, 'start', '--listen', listen, '--http', http, '--backup', backup],
     { ...environment, TROUPE_SECRET: SECRET },
   )
-  onTestFinished(async () => void (await node.end()))
+  onTestFinished(async () => {
+    await node.end()
+  })
   await node.says('listens on')
   const client = await opened({ connect: [listen], secret: SECRET })
   return { node, client, connect: { TROUPE_CONNECT: listen, TROUPE_SECRET: SECRET }, http: `http://${http}` }

@@ -96,7 +96,7 @@ test('the removal of a message aborts the signal of its handler, and ends an end
     progress('busy'); await new Promise((go) => signal.onabort = go); fs.mkdirSync(value); for (;;); }`),
   )
   const holdTimers = () => {
-    for (const end = Date.now() + LONG_TIMEOUT.timeout; !existsSync(aborted) && Date.now() < end; );
+    for (const end = Date.now() + LONG_TIMEOUT.timeout; !existsSync(aborted) && Date.now() < end;);
   }
   queue.work((message, context) => handler(message, context).finally(holdTimers))
   const { id } = await queue.send(aborted)

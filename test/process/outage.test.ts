@@ -43,7 +43,9 @@ for (const [ground] of groundsOf(['nodes', 'single'])) {
       const { code, stdout } = await command(['workflow', 'retry', 'order', '--code', '503', ...site.flags])
       expect([code, stdout]).toEqual([0, `retried ${ORDERS.length} runs\n`])
       times.push(performance.now())
-      await forEach(ORDERS, async ({ id }) => void (await orders.run(id).result(LONG_TIMEOUT)))
+      await forEach(ORDERS, async ({ id }) => {
+        await orders.run(id).result(LONG_TIMEOUT)
+      })
       times.push(performance.now())
 
       const [failing, retrying, rest] = times.slice(1).map((time, at) => Math.round(time - (times[at] ?? 0)))

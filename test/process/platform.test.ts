@@ -83,7 +83,9 @@ test('a node whose handler outlasts the stop makes a backup before it is killed'
     await troupe.queue(defineQueue('jobs')).send(1)
     troupe.queue(defineQueue('jobs')).work(() => new Promise(() => console.log('working')))`
   const node = new OsProcess(process.execPath, ['--input-type=module', '--eval', program], settingsOf(0))
-  onTestFinished(async () => void (await node.end()))
+  onTestFinished(async () => {
+    await node.end()
+  })
   await node.says('working')
   node.kill('SIGTERM')
   await until(() => readdirSync(target).filter((name) => name.endsWith('.backup')).length === 2)

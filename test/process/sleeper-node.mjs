@@ -22,7 +22,7 @@ const work = async () => {
     await troupe.workflow(trial).start(customer, { id: `customer-${customer}`, ...LONG_TIMEOUT })
 }
 await Promise.all(Array.from({ length: 256 }, work))
-for (let isBusy = true; isBusy; ) {
+for (let isBusy = true; isBusy;) {
   await sleep(500)
   isBusy = false
   for await (const _ of troupe.workflows.list({ state: ['queued', 'running'], limit: 1, ...LONG_TIMEOUT }))

@@ -79,8 +79,9 @@ async function sendMail(address: string, delay: number): Promise<string> {
   // Make a first call, because programs make spans only once they know that their node collects them.
   await client.cluster.status()
   const handled: string[] = []
-  const note = async (_self: unknown, attempt: number): Promise<void> =>
-    void (await client.map(users).set('ann', attempt))
+  const note = async (_self: unknown, attempt: number): Promise<void> => {
+    await client.map(users).set('ann', attempt)
+  }
   const postman = await client.spawn(defineActor('postman', { state: () => 0, handlers: { note } }))
   const worker = client.queue(mails).work(async ({ id, attempt }) => {
     await postman.call.note(attempt)

@@ -42,7 +42,9 @@ export async function startZipkin(): Promise<TracingSystem> {
     option: ['--zipkin', url],
     show: async (traceId) =>
       (((await read(`${url}/api/v2/trace/${traceId}`)) ?? []) as ZipkinAnswer).map(ofZipkin).sort(byId),
-    [Symbol.asyncDispose]: async () => void (await server.end()),
+    [Symbol.asyncDispose]: async () => {
+      await server.end()
+    },
   }
 }
 
@@ -75,7 +77,9 @@ export async function startJaeger(program: string): Promise<TracingSystem> {
       const { data } = ((await read(`${url}/traces/${traceId}`)) ?? { data: [] }) as JaegerAnswer
       return data.flatMap(({ spans, processes }) => spans.map((span) => ofJaeger(span, processes))).sort(byId)
     },
-    [Symbol.asyncDispose]: async () => void (await server.end()),
+    [Symbol.asyncDispose]: async () => {
+      await server.end()
+    },
   }
 }
 

@@ -7,7 +7,9 @@ async function heardWith(seed: number): Promise<readonly string[]> {
   const heard: string[] = []
   const application: Application = async (troupe, { node, start, signal, sleep }) => {
     const listener = defineActor('listener', {
-      state: async (_: undefined, self) => void (await troupe.actors.group('all').join(self.ref)),
+      state: async (_: undefined, self) => {
+        await troupe.actors.group('all').join(self.ref)
+      },
       handlers: {},
       message: (_self, message) => void heard.push(`${node} from ${String(message)}`),
     })

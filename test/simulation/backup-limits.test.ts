@@ -65,7 +65,7 @@ describe('nodes near their memory limit', () => {
   async function attemptsOf(between: () => Promise<unknown>): Promise<number> {
     vi.spyOn(MemoryBudget.prototype, 'isFull', 'get').mockReturnValue(true)
     const blocks = operator(scene).driver.backups.blocks({ timeout: 60_000 })
-    for (let attempts = 0; ; ) {
+    for (let attempts = 0; ;) {
       const next = await scene.settled(blocks.next())
       if (next.done === true) return attempts
       if (next.value.type !== 'header') continue

@@ -69,7 +69,9 @@ test('a converted range map stays barred after a restore', { tags: 'long' }, asy
 test('a conversion that a backup has interrupted bars its source, and goes on', { tags: 'long' }, async () => {
   await scene.settled(troupe.map(ranged).set('a', 1))
   const stop = new AbortController()
-  const onProgress = ({ phase }: { readonly phase: string }): void => void (phase === 'copying' && stop.abort())
+  const onProgress = ({ phase }: { readonly phase: string }): void => {
+    if (phase === 'copying') stop.abort()
+  }
   const converted = troupe.cluster.convert(ranged, plain, { signal: stop.signal, onProgress })
   await expect(scene.settled(converted)).rejects.toThrow('abort')
   await moveToNewCluster()

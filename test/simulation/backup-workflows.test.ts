@@ -72,7 +72,9 @@ test('after a restore, a repeated step keeps its idempotency key, and all that f
   }
   const buy = defineUpdate<undefined, void>('buy')
   const payment = defineWorkflow('payment', (run) => charge(run, 'child'))
-  const approval = defineWorkflow('approval', async (run) => void (await run.signal('buy')))
+  const approval = defineWorkflow('approval', async (run) => {
+    await run.signal('buy')
+  })
   const flows: Record<string, (run: WorkflowRun) => Promise<unknown>> = {
     repeat: (run) => run.sleep(60_000).then(() => charge(run, 'repeat')),
     signal: (run) =>

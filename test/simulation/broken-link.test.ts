@@ -105,7 +105,9 @@ test('programs lose no message and no contact when their link breaks, and when i
   await scene.pass(CLOSED_MS)
   const peer = one.peers.get(other.node)
   let direct = 0
-  network.onSend((from, to) => void (from === one.node && to === other.node && direct++))
+  network.onSend((from, to) => {
+    if (from === one.node && to === other.node) direct++
+  })
   network.heal(one.node, other.node)
   network.heal(other.node, one.node)
   const numbers = Array.from({ length: 5000 }, (_, at) => at)

@@ -124,7 +124,9 @@ test.each(PAIRS)(
     atEachPoint(kinds, async (given) => {
       const { scene, troupe, from, to, tasks } = given
       const stop = new AbortController()
-      const onProgress = ({ phase }: { readonly phase: string }): void => void (phase === 'copying' && stop.abort())
+      const onProgress = ({ phase }: { readonly phase: string }): void => {
+        if (phase === 'copying') stop.abort()
+      }
       await scene.settled(codeOf(troupe.cluster.convert(from, to, { ...STOPPED, signal: stop.signal, onProgress })))
       const resume = await stall(scene, tasks, (tool) => tool.troupe.cluster.convert(from, to, CANCEL))
       if (resume === undefined) return false

@@ -62,7 +62,9 @@ async function printed(line: string): Promise<string> {
 /** Converts, and stops as a killed program would, when a phase reports for this time. */
 async function interrupt(to: Convertible, phase: string, stopped = false): Promise<void> {
   const stop = new AbortController()
-  const onProgress = (progress: { readonly phase: string }): void => void (progress.phase === phase && stop.abort())
+  const onProgress = (progress: { readonly phase: string }): void => {
+    if (progress.phase === phase) stop.abort()
+  }
   await expect(
     scene.settled(troupe.cluster.convert(plain, to, { signal: stop.signal, onProgress, stopped })),
   ).rejects.toThrow('abort')

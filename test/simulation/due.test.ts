@@ -108,7 +108,7 @@ test('a cron schedule fires once for each second, or lists it as missed, while l
     await scene.pass(1000)
     return looked
   }
-  for (const end = scene.now + CRON_MS; scene.now < end; ) {
+  for (const end = scene.now + CRON_MS; scene.now < end;) {
     await scene.pass(12_000)
     const { leader } = scene
     cluster.crash(leader)

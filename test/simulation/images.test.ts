@@ -147,7 +147,9 @@ test('a node loses nothing if its power fails while it starts from cold blocks',
   cluster.backUp(ALONE)
   for (let steps = 1, isLoaded = false; !isLoaded; steps += 7) {
     let left = steps
-    cluster.onStep = (node) => void (node !== undefined && --left === 0 && cluster.crash(node))
+    cluster.onStep = (node) => {
+      if (node !== undefined && --left === 0) cluster.crash(node)
+    }
     cluster.restore(ALONE)
     await scene.until(
       scene.now + 4000,
@@ -170,7 +172,9 @@ test('a node loses nothing if its power fails at any step of replacing a snapsho
     await write(KEYS)
     evict()
     let left = steps
-    cluster.onStep = (node) => void (node !== undefined && --left === 0 && cluster.crash(node))
+    cluster.onStep = (node) => {
+      if (node !== undefined && --left === 0) cluster.crash(node)
+    }
     await scene.until(scene.now + 2000, () => left <= 0)
     cluster.onStep = () => {}
     isWritten = left > 0

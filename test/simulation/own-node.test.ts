@@ -28,7 +28,12 @@ function startProgram(scene: Scene, node: NodeId) {
     const channel = await connections.dial(computer, address)
     const close = channel.close.bind(channel)
     others.open++
-    return Object.assign(channel, { close: () => void [others.open--, close()] })
+    return Object.assign(channel, {
+      close: () => {
+        others.open--
+        close()
+      },
+    })
   }
   const renewer = {
     ready: () => new Promise<void>((ready) => cluster.roster.site(node).computer.defer(ready)),
@@ -42,7 +47,9 @@ function startProgram(scene: Scene, node: NodeId) {
   const peers = { all: [] as Peer[], left: 0, received: [] as number[] }
   driver.peers.join('test', new Uint8Array(), {
     joined: (peer) => void peers.all.push(peer),
-    left: () => void peers.left++,
+    left: () => {
+      peers.left++
+    },
     received: (_, [number = 0]) => void peers.received.push(number),
     hasRoom: () => {},
   })

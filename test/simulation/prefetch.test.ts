@@ -63,7 +63,13 @@ test('a message that has lost a worker commits before the next handler begins, w
   const queue = await filled()
   const doomed = scene.application()
   let begun = 0
-  doomed.troupe.queue(defineQueue(queue.name)).work(() => new Promise(() => void begun++), { concurrency: 5 })
+  doomed.troupe.queue(defineQueue(queue.name)).work(
+    () =>
+      new Promise(() => {
+        begun++
+      }),
+    { concurrency: 5 },
+  )
   await scene.until(scene.now + 60_000, () => begun === JOBS.length)
   await scene.pass(1000)
   scene.cluster.abandon(doomed.computer)

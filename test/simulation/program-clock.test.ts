@@ -89,7 +89,12 @@ test.each([HOURS, -HOURS])('the cron of an entity keeps its pace in a program th
   let rings = 0
   const alarm = defineEntity('alarm', {
     state: () => ({}),
-    handlers: { set: (self) => self.setTimer('ring', { cron: '* * * * *' }), ring: () => void rings++ },
+    handlers: {
+      set: (self) => self.setTimer('ring', { cron: '* * * * *' }),
+      ring: () => {
+        rings++
+      },
+    },
   })
   await scene.settled(
     program(error, { entities: [alarm] })
@@ -106,7 +111,12 @@ test('the cron of an entity skips the times that the cluster jumps over', async 
   let rings = 0
   const alarm = defineEntity('alarm', {
     state: () => ({}),
-    handlers: { set: (self) => self.setTimer('ring', { cron: '* * * * *' }), ring: () => void rings++ },
+    handlers: {
+      set: (self) => self.setTimer('ring', { cron: '* * * * *' }),
+      ring: () => {
+        rings++
+      },
+    },
   })
   const { troupe } = program(HOURS, { entities: [alarm] })
   await scene.settled(troupe.entity(alarm, 'a').set())

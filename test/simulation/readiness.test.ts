@@ -112,7 +112,9 @@ test('messages and records without a key avoid shards that are down, also in a p
   for (const troupe of [...early, scene.application(left).troupe]) {
     expect(await isReady(troupe)).toBe(false)
     for (const [queue, topic] of pairs) {
-      troupe.queue(queue).work(() => void handled++)
+      troupe.queue(queue).work(() => {
+        handled++
+      })
       for (let round = 0; round < 8; round++) {
         await scene.settled(Promise.all([troupe.queue(queue).sendAll([1, 2]), troupe.topic(topic).publish(round)]))
       }
@@ -131,7 +133,9 @@ test('runs and flows without a name avoid shards that are down', async () => {
   const [workflow, queue] = [defineWorkflow('steps', async (run) => run.step('one', () => 1)), defineQueue('jobs')]
   const troupe = new Replica(scene, 'runner').open({ workflows: [workflow] })
   let handled = 0
-  troupe.queue(queue).work(() => void handled++)
+  troupe.queue(queue).work(() => {
+    handled++
+  })
   for (let round = 0; round < 12; round++) {
     const run = await scene.settled(troupe.workflow(workflow).start(undefined))
     expect(await scene.settled(run.result({ timeout: 5000 }))).toBe(1)

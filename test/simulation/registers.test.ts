@@ -15,7 +15,7 @@ const LOG_BYTES = ERASED > 10_000 ? 2 ** 22 : 2 ** 15
 /** Calls a register again and again for a second, and returns the longest duration of a call. */
 async function slowest(scene: Scene, map: PaxosMap<number>, key: string): Promise<number> {
   let longest = 0
-  for (const end = scene.now + 1000; scene.now < end; ) {
+  for (const end = scene.now + 1000; scene.now < end;) {
     const begun = scene.now
     await scene.settled(map.set(key, begun))
     expect((await scene.settled(map.get(key)))?.value).toBe(begun)

@@ -38,7 +38,9 @@ function valuesOf(scene: Scene, troupe: Troupe): Promise<readonly (number | unde
 async function interrupt(scene: Scene): Promise<void> {
   const { troupe } = scene.application()
   const { driver, computer } = toolOf(scene)
-  const onProgress = (): void => void (++reports > SIZE.shards && scene.cluster.abandon(computer))
+  const onProgress = (): void => {
+    if (++reports > SIZE.shards) scene.cluster.abandon(computer)
+  }
   let reports = 0
   void driver.backups.restore(reading(backup), { ...LONG_TIMEOUT, onProgress })
   await scene.pass(3000)

@@ -120,7 +120,12 @@ describe.each(SIDES)('on the %s', (side) => {
     const backlog = troupe().queue(defineQueue<number>(`backlog-${side}`))
     await scene.settled(Promise.all(Array.from({ length: 600 }, (_, at) => backlog.send(at))))
     let done = 0
-    backlog.work(() => void done++, { prefetch: 100 })
+    backlog.work(
+      () => {
+        done++
+      },
+      { prefetch: 100 },
+    )
     await scene.pass(3000)
     expect(done / 3).toBeGreaterThanOrEqual(150)
   })

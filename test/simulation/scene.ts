@@ -72,7 +72,9 @@ export class Scene {
     for (const site of this.cluster.roster.present)
       Object.assign(site, { zone: options.zones?.[site.number], leaderZone: options.leaderZone })
     this.cluster.balance = options.balance
-    this.cluster.onEvent = (event) => void (event.type !== 'raft' && this.events.push(event))
+    this.cluster.onEvent = (event) => {
+      if (event.type !== 'raft') this.events.push(event)
+    }
     this.cluster.start()
   }
 

@@ -104,7 +104,9 @@ test.each([1, 4])(
     const programs = Array.from({ length: 16 }, () => scene.application().troupe)
     const calls = 12 / callers
     let runs = 0
-    const count = async (): Promise<void> => void runs++
+    const count = async (): Promise<void> => {
+      runs++
+    }
     const loop = async (troupe: Troupe): Promise<void> => {
       for (let call = 0; call < calls; call++) await troupe.transaction((t) => transfer(t, count))
     }

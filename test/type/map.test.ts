@@ -33,7 +33,7 @@ function attempts(users: Users): unknown {
     // @ts-expect-error no such read level
     users.get('ann', { read: 'eventual' }),
     // @ts-expect-error the function forgets to return a value
-    users.update('ann', (user) => void user),
+    users.update('ann', () => {}),
     // @ts-expect-error a key is a string
     users.get(7),
     // @ts-expect-error the schema does not accept its own result

@@ -225,7 +225,7 @@ class Money {
 type Json = string | number | null | Json[] | { [name: string]: Json }
 
 test('the result of a step has the type of its copy', () => {
-  void (async (run: WorkflowRun, order: Order, json: Json, pair: [Date, Map<string, Order[]>]) => {
+  const code = async (run: WorkflowRun, order: Order, json: Json, pair: [Date, Map<string, Order[]>]) => {
     expectTypeOf(await run.step('a', () => order)).toEqualTypeOf<Order>()
     expectTypeOf(await run.step('a', () => json)).toEqualTypeOf<Json>()
     expectTypeOf(await run.step('a', () => pair)).toEqualTypeOf(pair)
@@ -237,7 +237,8 @@ test('the result of a step has the type of its copy', () => {
     expectTypeOf(prices.map(({ cents }) => cents)).toEqualTypeOf<number[]>()
     // @ts-expect-error The copy has no methods.
     prices[0]?.format()
-  })
+  }
+  expectTypeOf(code).toBeFunction()
 })
 
 test('generic helpers, and code that only passes an instance on, compile as they did with version 0.3.0', () => {
@@ -256,7 +257,7 @@ test('generic helpers, and code that only passes an instance on, compile as they
 test('updates, queries, waits and signals to other runs are typed', () => {
   const [add, total] = [defineUpdate<Order, number>('add'), defineQuery<void, number>('total')]
   const child = defineWorkflow('child', (run: WorkflowRun<{ go: number }>, _name: string) => run.signal('go'))
-  void (async (run: WorkflowRun<{ paid: number }>, handle: RunHandle, order: Order) => {
+  const code = async (run: WorkflowRun<{ paid: number }>, handle: RunHandle, order: Order) => {
     run.handle(add, async ({ item }) => item.length)
     // @ts-expect-error A query is synchronous.
     run.handle(total, async () => 1)
@@ -267,5 +268,6 @@ test('updates, queries, waits and signals to other runs are typed', () => {
     await run.send({ workflow: child, id: 'a' }, 'go', 1)
     // @ts-expect-error The signal needs a number.
     await run.spawn(child, '').signal('go', '1')
-  })
+  }
+  expectTypeOf(code).toBeFunction()
 })

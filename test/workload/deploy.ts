@@ -125,7 +125,7 @@ class Release {
 
   async #repeat(longestMs: Millis, act: () => Promise<void>): Promise<void> {
     const { random, closing, sleep, now } = this.#context
-    for (let due = now() + random.next() * longestMs; !this.#isOver && !closing.aborted; ) {
+    for (let due = now() + random.next() * longestMs; !this.#isOver && !closing.aborted;) {
       if (now() < due) await sleep(Math.min(BETWEEN_CALLS_MS, due - now() + 1))
       else {
         await act()

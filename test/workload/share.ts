@@ -86,7 +86,7 @@ function holderOf(number: number, log: ShareLog, rules: Rules): ReturnType<typeo
 function auditorOf(log: ShareLog, rules: Rules): ReturnType<typeof auditor> {
   return auditor(log, async (troupe, context) => {
     const holder = new Holder({ troupe, context, log }, rules)
-    for (let all = false; !all; ) {
+    for (let all = false; !all;) {
       const permits = await Promise.all(Array.from({ length: rules.terms.permits }, () => holder.take('gate')))
       all = permits.every((lock) => lock !== undefined)
       await Promise.all(

@@ -229,7 +229,7 @@ async function linesOf(troupe: Troupe): Promise<readonly Line[]> {
   for await (const { key, value } of troupe.queue(NOTES).peek({ state: 'waiting', ...CALL }))
     notes.get(`queue ${key}`)?.push(value as Note)
   for (let partition = 0; partition < PARTITIONS; partition++) {
-    for (let from: bigint | undefined = 0n; from !== undefined; ) {
+    for (let from: bigint | undefined = 0n; from !== undefined;) {
       const records: PeekedRecords<Note> = await troupe.topic(NEWS).peek({ partition, from, ...CALL })
       for (const { key, value } of records) notes.get(`topic ${key}`)?.push(value)
       from = records.next

@@ -114,7 +114,7 @@ export class EtcdMaps implements Maps {
       const sizes = new Map<string, number>()
       const { from: first, until } = below(this.#names.maps)
       const folderOf = (key: string): string => key.slice(0, key.indexOf('/', first.length) + 1)
-      for (let from = first; ; ) {
+      for (let from = first; ;) {
         const request = rangeRequest({ from, until }, { limit: LIST_PAGE, what: 'keys' })
         const folders = keysOf(await this.#client.send(METHODS.range, request, signal)).map(({ key }) => folderOf(key))
         for (const folder of folders) sizes.set(folder, (sizes.get(folder) ?? 0) + 1)

@@ -40,7 +40,7 @@ async function* forwards(
   const isLocal = options.read === 'local'
   const method = isLocal ? METHODS.localRange : METHODS.range
   let size = FIRST_PAGE
-  for (let next = from; Buffer.compare(bytesOfText(next), bytesOfText(until)) < 0; ) {
+  for (let next = from; Buffer.compare(bytesOfText(next), bytesOfText(until)) < 0;) {
     const request = rangeRequest({ from: next, until }, { limit: size, isLocal })
     const page = keysOf(await client.calls.run(options, (signal) => client.send(method, request, signal)))
     let bytes = 0
@@ -61,7 +61,7 @@ async function* forwards(
  */
 async function startsOf(client: EtcdClient, { from, until }: Range, options: CallOptions): Promise<string[]> {
   const starts: string[] = [from]
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const request = rangeRequest({ from: next, until }, { limit: LARGEST_PAGE, what: 'keys' })
     const page = keysOf(await client.calls.run(options, (signal) => client.send(METHODS.range, request, signal)))
     for (let at = SEGMENT; at < page.length; at += SEGMENT) starts.push(page[at]?.key ?? until)

@@ -178,7 +178,7 @@ export class KafkaGroupMember {
     const { signal } = this.#ending
     const { group, sessionMs } = this.#options
     const membership = this.#membership
-    for (let from = performance.now(); membership !== undefined; ) {
+    for (let from = performance.now(); membership !== undefined;) {
       clearTimeout(this.#session)
       this.#session = setTimeout(() => this.#lose(), Math.max(0, from + sessionMs - performance.now()))
       await pauseUnlessAborted(REAL_TIME, sessionMs / 3, signal)

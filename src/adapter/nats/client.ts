@@ -221,7 +221,9 @@ export class NatsClient {
     const link = new NatsLink(connection, `_INBOX.${randomBytes(12).toString('hex')}`)
     for (const [pattern, listener] of this.#listeners) {
       connection.subscribe(pattern, {
-        callback: (error, message) => void (error === null && listener(message.subject)),
+        callback: (error, message) => {
+          if (error === null) listener(message.subject)
+        },
       })
     }
     this.#server = connection.info

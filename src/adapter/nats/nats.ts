@@ -134,7 +134,10 @@ export function nats(servers: string | readonly string[], options: NatsOptions =
           await client.until(deadline, (signal) => checkDurability(monitors, signal))
         }
       }),
-    checkOutgoing: (effect) => void (effect.type === 'send' ? queues.encode(effect.message) : topics.encode(effect)),
+    checkOutgoing: (effect) => {
+      if (effect.type === 'send') queues.encode(effect.message)
+      else topics.encode(effect)
+    },
     ping: (call) => client.run(call, (deadline) => checkServer(api, deadline)),
     async close() {
       await Promise.all([topics.close(), queues.close()])

@@ -237,7 +237,9 @@ function driverOf(parts: PostgresParts, { codec, historyMs, confirmReads, connec
         })
         void schedules.run()
       }),
-    catchUp: async () => void (await cleanUp?.()),
+    catchUp: async () => {
+      await cleanUp?.()
+    },
     outcome: (operationId, call) => parts.outcomes.outcome(operationId, call),
     ping: (call) => database.calls.run(call, (signal) => health.ping(signal)),
     async close() {

@@ -126,7 +126,7 @@ export class RedisMaps implements Maps, Expiry, AtomicOperations {
   async *scan(map: string, { from, until }: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry, void> {
     let [low, high] = [`[${from}`, until === '' ? '+' : `(${until}`]
     if (until !== '' && compareKeys(from, until) >= 0) return
-    for (let left = options.limit, skipped = 0; left > 0; ) {
+    for (let left = options.limit, skipped = 0; left > 0;) {
       // Pages grow beyond the limit while they have expired keys.
       const count = Math.min(left + skipped, PAGE)
       const found = listOf(await this.#read(map, [low, high, options.reverse ? 1 : 0, count], options))

@@ -88,7 +88,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
     state: 'waiting' | 'delayed' | 'dead',
     { limit, after = '0', ...options }: CallOptions & PeekRange,
   ): AsyncGenerator<InspectedMessage, void> {
-    for (let [left, from] = [limit, after]; left > 0; ) {
+    for (let [left, from] = [limit, after]; left > 0;) {
       const most = Math.min(left, 100)
       const [next, found] = listOf(await this.#scripts.run('peek', { name: queue }, [state, most, from], options))
       const messages = listOf(found).map(inspected)
@@ -127,7 +127,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
         }
         return count
       }
-      for (let after = '0'; after !== '' && count < filter.limit; ) {
+      for (let after = '0'; after !== '' && count < filter.limit;) {
         const most = Math.min(filter.limit - count, Number.MAX_SAFE_INTEGER)
         const reply = await this.#scripts.run('redrive', { name: queue }, [most, filter.reason ?? '', after], call)
         after = textOf(listOf(reply)[0])

@@ -101,7 +101,7 @@ export class RedisSweeper {
     const own = takeAll(this.#entered)
     for (const map of takeAll(this.#missed)) this.#enter(map)
     for (const map of own) void this.#sweep(map)
-    for (let count = MOST_MAPS; count === MOST_MAPS; ) {
+    for (let count = MOST_MAPS; count === MOST_MAPS;) {
       const [claim, due] = listOf(await this.#run(SWEEPER_SCRIPTS.claim, this.#names.expiring, []))
       for (const map of listOf(due)) void this.#sweep(textOf(map), textOf(claim))
       count = listOf(due).length

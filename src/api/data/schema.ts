@@ -21,8 +21,7 @@ export interface StandardSchema<Input = unknown, Output = Input> {
 
 /** The result of a validation: the value to store, or why it does not fit. */
 export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] }
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] }
 
 /** One mismatch between a value and its schema. */
 export interface SchemaIssue {

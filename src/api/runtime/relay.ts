@@ -89,7 +89,7 @@ export class Relay {
     const { signal } = this.#ending
     const began = clock.now()
     // Look twice, because the last message may be on its way to this program.
-    for (let clearLooks = 0; clearLooks < 2 && !signal.aborted && !this.#isDown; ) {
+    for (let clearLooks = 0; clearLooks < 2 && !signal.aborted && !this.#isDown;) {
       const stats = await this.#outboxes.host.queueAdmin?.stats(this.#queue.name, { signal })
       if (stats === undefined || stats.isPaused || stats.waiting + stats.leased === 0) return
       // Messages behind a refused one would wait in vain.

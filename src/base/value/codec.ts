@@ -27,12 +27,17 @@ const TABLE = 2
 /** Replaces -0 while msgpackr encodes a value, because msgpackr turns -0 into 0. No application uses this number. */
 const STAND_IN = 2.134e-310
 
-const STORED = new WeakSet<object>()
+class StoredValue {
+  readonly value: object
 
-/** Marks a value that was stored before, so that it may have `STORED_LIMIT_DEPTH` levels when it is encoded again. */
+  constructor(value: object) {
+    this.value = value
+  }
+}
+
+/** Wraps a value that was stored before, so that `encode` lets it have `STORED_LIMIT_DEPTH` levels. */
 export function asStored(value: unknown): unknown {
-  if (typeof value === 'object' && value !== null) STORED.add(value)
-  return value
+  return typeof value === 'object' && value !== null ? new StoredValue(value) : value
 }
 
 /** The part of a codec that writers need. */
@@ -121,7 +126,8 @@ export class ValueCodec {
    */
   encode(value: unknown, limit: number = this.#limit, pool?: BytePool): Uint8Array {
     try {
-      return this.#encode(this.convert(value, limit), limit, pool)
+      const isStored = value instanceof StoredValue
+      return this.#encode(this.convert(isStored ? value.value : value, limit), limit, pool, isStored)
     } catch (cause) {
       if (isTroupeError(cause)) throw cause
       const why = cause instanceof Error ? cause.message : 'see `cause`'
@@ -133,7 +139,7 @@ export class ValueCodec {
     }
   }
 
-  #encode(value: unknown, limit: number, pool: BytePool | undefined): Uint8Array {
+  #encode(value: unknown, limit: number, pool: BytePool | undefined, isStored: boolean): Uint8Array {
     const short = this.#shortEncoder.encode(value, MESSAGE_PACK, pool)
     if (short !== undefined && short.length <= limit) {
       if (this.#shortEncoder.hasDoubts) this.#report(value)
@@ -150,8 +156,9 @@ export class ValueCodec {
       if (check.hasDoubts) this.#report(value)
       return tagged(MESSAGE_PACK, this.#pack(value), limit, pool)
     }
-    const isNew = this.rules !== undefined && this.rules.isLenient !== true && !STORED.has(value as object)
-    const table = new TableBuilder(value, limit, isNew ? VALUE_LIMIT_DEPTH : STORED_LIMIT_DEPTH, dateAt, this.#standIns)
+    const isNew = this.rules !== undefined && this.rules.isLenient !== true && !isStored
+    const levels = isNew ? VALUE_LIMIT_DEPTH : STORED_LIMIT_DEPTH
+    const table = new TableBuilder(value, { limit, levels }, dateAt, this.#standIns)
     this.#report(value)
     // Prefer the MessagePack format, which is the only one that the first version of Troupe reads.
     const plain = table.isPlain ? this.#packPlain(table) : undefined

@@ -33,7 +33,7 @@ export function lossOf(bytes: Uint8Array): TroupeError | undefined {
 /** Returns the message of the error if a disk has damaged the value. */
 export function lossIn(entry: { readonly value?: unknown }): string | undefined {
   try {
-    void entry.value
+    Reflect.get(entry, 'value')
   } catch (error) {
     if (isTroupeError(error) && error.details.lost !== undefined) return error.message
   }

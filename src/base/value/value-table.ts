@@ -72,6 +72,12 @@ interface Listed {
   readonly depth: number
 }
 
+/** The most bytes of a value, and the most levels of its nesting. */
+interface TableLimits {
+  readonly limit: number
+  readonly levels: number
+}
+
 /** Converts subclasses and objects of other realms as structured clone does. */
 export class TableBuilder implements ValueTable {
   readonly root: Cell
@@ -92,7 +98,7 @@ export class TableBuilder implements ValueTable {
    * Lists the objects of a value. Throws `UNSERIALIZABLE` with the path of a part that cannot be stored, and
    * `TOO_LARGE`.
    */
-  constructor(value: unknown, limit: number, levels: number, dateOf: (time: number) => object, standIns?: StandIns) {
+  constructor(value: unknown, { limit, levels }: TableLimits, dateOf: (time: number) => object, standIns?: StandIns) {
     this.#levels = levels
     this.#dateOf = dateOf
     this.#standIns = standIns

@@ -55,8 +55,7 @@ export interface EventualEntry {
 
 /** A change of a key: its whole new value, or the way in which it has ended. */
 export type EventualKeyChange =
-  | ({ readonly type: 'set' } & EventualEntry)
-  | { readonly type: 'delete' | 'expired'; readonly key: string }
+  ({ readonly type: 'set' } & EventualEntry) | { readonly type: 'delete' | 'expired'; readonly key: string }
 
 /** Options of a watch. */
 export interface EventualWatchOptions extends Omit<WatchOptions, 'from'> {

@@ -142,8 +142,7 @@ export interface MessageHolder {
  * exactly those with these ids.
  */
 export type RedriveFilter =
-  | { readonly limit: number; readonly reason?: DeathReason }
-  | { readonly ids: readonly string[] }
+  { readonly limit: number; readonly reason?: DeathReason } | { readonly ids: readonly string[] }
 
 /** The part of a queue's messages that `peek` yields. */
 export interface PeekRange {

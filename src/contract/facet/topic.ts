@@ -49,10 +49,7 @@ export interface Published {
  * A place in a topic: the oldest record, the end, a time in milliseconds since 1970, or an offset for each partition.
  */
 export type Position =
-  | 'earliest'
-  | 'latest'
-  | { readonly time: WallMillis }
-  | { readonly offsets: ReadonlyMap<number, bigint> }
+  'earliest' | 'latest' | { readonly time: WallMillis } | { readonly offsets: ReadonlyMap<number, bigint> }
 
 /** How to read a topic. */
 export interface SubscribeOptions {

@@ -93,6 +93,11 @@ export function completeDriver(
   return complete as CompleteDriver
 }
 
+/** Throws `UNSUPPORTED` if a complete driver lacks the facet. */
+export function requireFacet<Name extends FacetName>(driver: Pick<Facets, Name>, facet: Name): void {
+  Reflect.get(driver, facet)
+}
+
 function unsupported(driver: FacetDriver, facet: FacetName): never {
   const { use } = FACETS[facet]
   throw new TroupeError(

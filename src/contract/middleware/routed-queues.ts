@@ -6,7 +6,7 @@ import { compareKeys } from '../../base/key/key-order.ts'
 import type { CallOptions, Delivery, FacetDriver, Facets, NamedQueue, OutgoingFlow, Queues } from '../contract.ts'
 import { cannotFind, noKeys } from '../errors.ts'
 import { type Operation, operationsOf } from '../operations.ts'
-import { type CompleteDriver, completeDriver } from './complete.ts'
+import { type CompleteDriver, completeDriver, requireFacet } from './complete.ts'
 import { lackingDriver } from './lacking.ts'
 import type { Outboxes } from './outboxes.ts'
 import { type Facet, failWith, invoke, type Method, subjectOf } from './wrap.ts'
@@ -51,8 +51,8 @@ export class RoutedQueues {
         try {
           const engine = this.#routes.engineOf(queue.name)
           const checked = this.#checkedOf(engine)
-          // Reading the facet throws if the engine could not tell the result of a request.
-          if (message.headers[REQUEST_HEADER] !== undefined) void checked.flows
+          // The engine must be able to tell the result of a request.
+          if (message.headers[REQUEST_HEADER] !== undefined) requireFacet(checked, 'flows')
           if (engine !== outboxes?.host && outboxes?.host.isWithin?.() === true)
             return outboxes.sendWithin({ type: 'send', queue, message }, options)
           return checked.queues.send(queue, message, options)

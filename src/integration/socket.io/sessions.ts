@@ -185,7 +185,7 @@ export class SocketSessions {
     await bus.ready
     // After this time, the key has expired.
     const until = performance.now() + this.#ttlOf({ owner: bus.id })
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       const state = kept.socket === undefined ? kept.stored.state : this.#stateOf(kept.socket)
       if (!kept.isDue && state === kept.stored.state) break
       kept.stored = { ...kept.stored, state }

@@ -56,8 +56,12 @@ export function unstorageDriver(troupe: TroupeWithMaps, options: UnstorageOption
     getItems: (items) => inBatches(items, async ({ key }) => ({ key, value: await getItem(key) })),
     setItem,
     setItemRaw: setItem,
-    setItems: async (items) => void (await inBatches(items, (item) => setItem(item.key, item.value, item.options))),
-    removeItem: async (key) => void (canExist(key) && (await map.delete(key, call))),
+    setItems: async (items) => {
+      await inBatches(items, (item) => setItem(item.key, item.value, item.options))
+    },
+    removeItem: async (key) => {
+      if (canExist(key)) await map.delete(key, call)
+    },
     getMeta: async (key) => {
       const ttl = (await find(key))?.ttl
       return ttl === undefined ? null : { ttl: Math.ceil(ttl / 1000) }

@@ -40,7 +40,7 @@ export class FirstStart {
   /** Resolves when the node may serve, or when the signal has aborted. */
   async run(): Promise<void> {
     const { signal } = this.#ports
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       try {
         if (await this.#isOver()) return this.#ports.publish({ isRestoring: false })
         await pauseUnlessAborted(this.#ports, POLL_MS, signal)

@@ -51,7 +51,7 @@ export class BackupKeeper {
   async #own(): Promise<void> {
     const { archive, clock, driver, log, marks, signal } = this.#ports
     const record = new SharedRecord(driver)
-    for (let ownedAt = clock.now(); !signal.aborted; ) {
+    for (let ownedAt = clock.now(); !signal.aborted;) {
       const nextAt = clock.now() + RENEW_MS
       // Only a cluster that answers reads is alive. A node that has outlived the data must not keep a successor out.
       const read = await record.read({ signal, timeout: RENEW_MS }).catch(() => undefined)

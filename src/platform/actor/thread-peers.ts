@@ -32,7 +32,7 @@ export class ThreadPeers implements Peers {
           peer = { id, info: frame, send: (bytes) => outbox.send(bytes) }
           handler.joined(peer)
           resolve()
-        } else for (const reader = new ByteReader(frame); reader.remaining > 0; ) handler.received(peer, reader.blob())
+        } else for (const reader = new ByteReader(frame); reader.remaining > 0;) handler.received(peer, reader.blob())
       })
     })
     ready.catch(() => undefined)

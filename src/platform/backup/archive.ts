@@ -90,7 +90,7 @@ async function* inParts(chunks: AsyncIterable<Uint8Array>, hash: Hash, part: Buf
   let length = 0
   for await (const chunk of chunks) {
     hash.update(chunk)
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const piece = chunk.subarray(at, at + part.length - length)
       part.set(piece, length)
       at += piece.length

@@ -48,7 +48,7 @@ async function fill({ path, bytes, zeros, dueBytes, isGivenUp }: Allocation, fla
   const { O_WRONLY, O_CREAT, O_TRUNC } = constants
   const file = await whenFree(() => open(path, O_WRONLY | O_CREAT | O_TRUNC | flags, 0o600))
   try {
-    for (let at = 0; at < bytes; ) {
+    for (let at = 0; at < bytes;) {
       if (isGivenUp()) throw new Error('the directory is being closed')
       const isLate = at < dueBytes()
       if (!isLate) await pause(PAUSE_MS)
@@ -65,7 +65,7 @@ async function fill({ path, bytes, zeros, dueBytes, isGivenUp }: Allocation, fla
 }
 
 async function writeAll(file: FileHandle, position: number, bytes: Uint8Array): Promise<void> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     at += (await file.write(bytes, at, bytes.length - at, position + at)).bytesWritten
   }
 }

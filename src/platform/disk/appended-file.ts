@@ -52,7 +52,7 @@ export class AppendedFile implements DiskFile {
   write(position: number, bytes: Uint8Array): void {
     assert(position === this.#end, `${this.#ports.name} must be written from front to back`)
     const isQuick = this.#ports.syncs.isQuick(bytes.length)
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const inPage = this.#end % PAGE_BYTES
       const taken = bytes.subarray(at, at + this.#ports.pages.length - inPage)
       this.#put(this.#end - inPage, this.#fill(inPage, taken), isQuick)

@@ -55,7 +55,7 @@ export class DirectFile {
    * written.
    */
   write(position: number, pages: Uint8Array): boolean {
-    for (let at = 0; at < pages.length; ) {
+    for (let at = 0; at < pages.length;) {
       const written = this.#isOpen ? this.#writePages(pages, at, position + at) : 0
       if (written === 0) {
         this.close()

@@ -286,7 +286,7 @@ class DirectoryFile implements DiskFile {
     const most = Math.max(0, Math.min(length, this.#size - position))
     const bytes = into?.subarray(0, most) ?? new Uint8Array(most)
     this.#attempt(() => {
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const read = readSync(this.#descriptor, bytes, at, bytes.length - at, position + at)
         if (read === 0) throw new Error('the file has become shorter')
         at += read
@@ -308,7 +308,7 @@ class DirectoryFile implements DiskFile {
   write(position: number, bytes: Uint8Array): void {
     this.#attempt(() => {
       this.#lock.check()
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         at += writeSync(this.#descriptor, bytes, at, bytes.length - at, position + at)
       }
     })

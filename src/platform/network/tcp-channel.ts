@@ -244,7 +244,7 @@ export class TcpChannel implements Channel, BufferedClient {
 
   /** Sends a frame in parts while the operating system takes them at once. The rest waits in a buffer of its own. */
   #sendRest(rest: Uint8Array): void {
-    for (let at = 0; at < rest.length; ) {
+    for (let at = 0; at < rest.length;) {
       const part = this.#socket.writableLength > 0 ? rest.subarray(at) : rest.subarray(at, at + OUTGOING_BYTES)
       const bytes = this.#bufferFor(part.length)
       bytes.set(part)

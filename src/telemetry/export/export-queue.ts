@@ -91,7 +91,7 @@ export class ExportQueue<Item> {
     })
     await this.#sending?.sent
     // Stop at the first failure, because there is no time for a second attempt.
-    for (this.#failures = 0; this.#waiting.length > 0 && this.#failures === 0 && !isLate; ) await this.#send()
+    for (this.#failures = 0; this.#waiting.length > 0 && this.#failures === 0 && !isLate;) await this.#send()
     limit.cancel()
     if (this.#waiting.length > 0) this.#ports.lose(this.#waiting.length)
     this.#waiting = []

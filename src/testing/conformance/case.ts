@@ -43,7 +43,9 @@ export function caseContext(given: GivenContext, onLack: (lack: Lack) => void = 
     ...given,
     driver: wholeDriver(given.driver, refuse),
     connect: async () => wholeDriver(await given.connect(), refuse),
-    needs: (needed, isThere = has(given.driver, needed)) => void (isThere || refuse(needed)),
+    needs: (needed, isThere = has(given.driver, needed)) => {
+      if (!isThere) refuse(needed)
+    },
   }
 }
 

@@ -13,6 +13,7 @@ import type {
   SubscribeOptions,
   TopicRules,
 } from '../../contract/contract.ts'
+import { requireFacet } from '../../contract/middleware/complete.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import {
   bytes,
@@ -122,7 +123,7 @@ export function queueCases(runs: Runs<QueueScene>): readonly Case[] {
 /** Commits the effects of a transaction. An engine without the facet `transactions` need not be able to. */
 export function commit({ driver, needs }: CaseContext, message: Delivery, effects: readonly Effect[]): Promise<void> {
   needs('queues.effects')
-  if (message.commit === undefined) void driver.transactions
+  if (message.commit === undefined) requireFacet(driver, 'transactions')
   check(message.commit !== undefined, 'an engine with `transactions` or `flows` must have `commit` of deliveries')
   return message.commit(effects, {})
 }

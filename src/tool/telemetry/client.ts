@@ -105,6 +105,8 @@ function clientOf(ports: ServerPorts, driver: FacetDriver, known: Known): Client
     queueTime: async (queue, options) => driver.messages?.time?.(queue, options),
     engine: others && profileOf(driver),
     metrics: new Metrics({ ...ports, source: metrics, measures: driver.measures?.bind(driver) }),
-    close: async () => void (await Promise.all(opened.map((troupe) => troupe.close()))),
+    close: async () => {
+      await Promise.all(opened.map((troupe) => troupe.close()))
+    },
   }
 }

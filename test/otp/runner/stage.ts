@@ -106,7 +106,7 @@ export class Stage {
   /** Lets the time `wait` pass, then waits until nothing more happens, and returns the events. */
   async events(wait: Millis): Promise<readonly string[]> {
     await this.#pass(wait)
-    for (let before = -1; before !== this.#count; ) {
+    for (let before = -1; before !== this.#count;) {
       before = this.#count
       await this.#pass(QUIET_MS)
     }

@@ -118,7 +118,10 @@ export class Steps {
   async #try(doer: Doer, step: Step): Promise<void> {
     const act = this.#acts[step.do]
     if (act === undefined) throw new Error(`a scenario has the unknown step '${step.do}'`)
-    if (step.uncaught === true) return void (await act(doer, step))
+    if (step.uncaught === true) {
+      await act(doer, step)
+      return
+    }
     try {
       await act(doer, step)
     } catch (error) {

@@ -9,7 +9,7 @@ import { Faults } from './faults.ts'
 /** Writes one key of each shard after the other for a while, and returns the 99th percentile of their times. */
 async function slowest(client: Troupe): Promise<number> {
   const times: number[] = []
-  for (const end = performance.now() + 5000; performance.now() < end; ) {
+  for (const end = performance.now() + 5000; performance.now() < end;) {
     const began = performance.now()
     await client.map(probes).set(`probe-${times.length % 128}`, 'timed')
     times.push(performance.now() - began)

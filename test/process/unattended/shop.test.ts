@@ -40,7 +40,7 @@ async function launch(stage: Stage, platform: Platform): Promise<World['observer
 async function play(world: World, spans: Span[]): Promise<void> {
   const events = Object.entries({ ...ORDERLY, ...FAULTS })
   const end = performance.now() + DURATION_MS
-  for (let due = events; spans.length < events.length || performance.now() < end; ) {
+  for (let due = events; spans.length < events.length || performance.now() < end;) {
     const [name, happen] = pick(due, world.random)
     due = due.length === 1 ? events : due.filter(([other]) => other !== name)
     if (name in FAULTS) await becomeWhole(world)

@@ -16,7 +16,9 @@ const till = defineEntity('till', {
 
 test('`around` surrounds each handler, step and call of an entity, and none of the own work of Troupe', async () => {
   const seen: HandledWork[] = []
-  const around: Around = async (work, next) => void (seen.push(work) && (await next()))
+  const around: Around = async (work, next) => {
+    if (seen.push(work)) await next()
+  }
   const order = defineWorkflow('order', async (run) => {
     await run.step('pay', () => 1, { undo: () => {} })
     await run.sleep(10)

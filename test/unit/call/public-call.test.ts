@@ -184,8 +184,12 @@ describe.each(['memory', 'native'])('on the %s driver', { tags: 'long' }, (engin
       () => troupe.campaign('taken'),
     ]
     await troupe.campaign('taken')
-    const ann = async (call: () => unknown) => void (await call())
-    const bob = async (call: () => unknown) => void (await call())
+    const ann = async (call: () => unknown) => {
+      await call()
+    }
+    const bob = async (call: () => unknown) => {
+      await call()
+    }
     const namesIn = (error: Error) => error.stack?.match(/\b(ann|bob|closer)\b/g)?.join()
     const names = calls.flatMap((call) => [ann(call).catch(namesIn), bob(call).catch(namesIn)])
     const closer = () => troupe.close()

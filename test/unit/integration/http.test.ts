@@ -88,7 +88,9 @@ const SERVERS = {
 }
 
 describe.each(Object.entries(SERVERS))('the handler on %s', { tags: 'long' }, (_, serve) => {
-  beforeEach(async () => void (await serve()))
+  beforeEach(async () => {
+    await serve()
+  })
 
   test('the page is served with and without a trailing slash, and names its user', async () => {
     for (const path of ['', '/', '?from=mail']) {
@@ -109,7 +111,7 @@ describe.each(Object.entries(SERVERS))('the handler on %s', { tags: 'long' }, (_
   test('a stream delivers its events, and ends when the program retires', async () => {
     await troupe.queue(defineQueue('emails')).send('ann')
     const reader = (await get('/api/live?get=queues')).body?.pipeThrough(new TextDecoderStream()).getReader()
-    for (let text = ''; !text.includes('emails'); ) text += required((await reader?.read())?.value, 'an event')
+    for (let text = ''; !text.includes('emails');) text += required((await reader?.read())?.value, 'an event')
     await troupe.retire({ notice: 0 })
     while ((await reader?.read())?.done === false);
     expect((await get('/api/queues')).status).toBe(200)

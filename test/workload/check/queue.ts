@@ -23,14 +23,7 @@ export interface SendRecord {
 
 /** How a delivery ended. `'open'`: its consumer died. `'unknown'`: it may have been settled. */
 export type DeliveryEnd =
-  | 'open'
-  | 'unknown'
-  | 'acknowledged'
-  | 'retried'
-  | 'rejected'
-  | 'released'
-  | 'abandoned'
-  | 'fenced'
+  'open' | 'unknown' | 'acknowledged' | 'retried' | 'rejected' | 'released' | 'abandoned' | 'fenced'
 
 /** One delivery of a message to a consumer. */
 export interface DeliveryRecord {

@@ -148,7 +148,7 @@ const CALLS: Readonly<Record<string, (troupe: Troupe, context: ProgramContext) =
 async function callAgain(troupe: Troupe, context: ProgramContext): Promise<void> {
   for (const [what, call] of Object.entries(CALLS)) {
     const deadline = context.now() + ROOM_MS
-    for (let error = await failureOf(call(troupe, context)); error !== undefined; ) {
+    for (let error = await failureOf(call(troupe, context)); error !== undefined;) {
       if (context.now() >= deadline) {
         throw new Violation(`after everything was deleted, it was impossible to ${what}: ${describeFailure(error)}`)
       }

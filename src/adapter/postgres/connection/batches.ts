@@ -70,7 +70,7 @@ export async function sendCalls<Item, Answer>(
   all: readonly BatchedCall<Item, Answer>[],
   closing: AbortSignal,
 ): Promise<void> {
-  for (let calls = all; ; ) {
+  for (let calls = all; ;) {
     calls = calls.filter((call) => !call.isOver && rules.takeOver?.(name, call) !== true)
     if (calls.length === 0) return
     for (const call of calls) call.mayHaveHappened = rules.isWrite

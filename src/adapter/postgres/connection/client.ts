@@ -134,7 +134,10 @@ function adapt(make: (route: Route) => Prepared, route: Route, address: Address)
       return end()
     },
     cancelStatement: () => cancel(client, make({ host: route.host, ip: socket.remoteAddress })),
-    keepProcessAlive: (isKept: boolean): void => void (isKept ? socket.ref() : socket.unref()),
+    keepProcessAlive: (isKept: boolean): void => {
+      if (isKept) socket.ref()
+      else socket.unref()
+    },
   })
   for (const event of ['error', 'end'] as const)
     client.once(event, () => {

@@ -73,7 +73,7 @@ export function withTextValues(text: string, values: readonly Parameter[]): [tex
 /** Writes each item of an encoded array as text, and null as a dash. */
 function itemsOf(array: Buffer, type: 'bytea' | 'bigint'): string[] {
   const items: string[] = []
-  for (let at = HEAD_BYTES + 4; at <= array.length; ) {
+  for (let at = HEAD_BYTES + 4; at <= array.length;) {
     const length = array.readInt32BE(at - 4)
     if (length < 0) items.push('-')
     else items.push(type === 'bytea' ? `\\x${array.toString('hex', at, at + length)}` : `${array.readBigInt64BE(at)}`)

@@ -115,7 +115,7 @@ export class PostgresPoll {
     const { closing } = this.#database.calls
     const { clock } = REAL_TIME
     this.#isRunning = true
-    for (let sentAt = clock.now(); this.#askers.size > 0 && !closing.aborted; ) {
+    for (let sentAt = clock.now(); this.#askers.size > 0 && !closing.aborted;) {
       this.#everyMs = ROUND_MS
       for (const { everyMs } of this.#askers.keys()) this.#everyMs = Math.min(this.#everyMs, everyMs())
       if (await this.#wakeup.rest(closing, Math.min(sentAt + this.#everyMs, this.#dueAt) - clock.now())) continue

@@ -159,7 +159,7 @@ export async function* scan(
   let skipped = 0
   let from = bytesOf(range.from)
   let until = range.until === '' ? END_OF_MAP : bytesOf(range.until)
-  for (let size = FIRST_PAGE; left > 0; ) {
+  for (let size = FIRST_PAGE; left > 0;) {
     // Pages grow beyond the limit while they have expired keys.
     const most = Math.min(size, left + skipped)
     const page = await readKeyPage<Entry>(parts.database, pages, [map, from, until, most], options)

@@ -90,7 +90,7 @@ interface KeyRow {
 }
 
 export async function* keysOf(database: Database, map: string, call: CallOptions): AsyncGenerator<MovedKey[]> {
-  for (let from: Uint8Array = new Uint8Array(0); ; ) {
+  for (let from: Uint8Array = new Uint8Array(0); ;) {
     const rows = await readKeyPage<KeyRow>(database, KEYS, [map, from, END_OF_MAP, PAGE_ROWS], call)
     const last = rows.at(-1)
     if (last === undefined) return
@@ -157,14 +157,14 @@ export async function* messagesOf(
   call: CallOptions,
 ): AsyncGenerator<(MovedMessage | MovedWindow)[]> {
   const ids = await idsInOrder(database, queue, call)
-  for (let done = 0; done < ids.length; ) {
+  for (let done = 0; done < ids.length;) {
     const asked = numbersArray(ids.slice(done, done + PAGE_ROWS))
     const rows = await database.query<MessageRow>(call, MESSAGES, [queue, asked])
     const links = await linksOf(database, [queue, numbersArray(rows.map(({ id }) => id))], call)
     yield rows.map((row) => ({ ...movedMessage(database, queue, row), ...links(row.id) }))
     done += rows.at(-1)?.at ?? PAGE_ROWS
   }
-  for (let from: Uint8Array = new Uint8Array(0); ; ) {
+  for (let from: Uint8Array = new Uint8Array(0); ;) {
     type Row = { id: Uint8Array; whole: Uint8Array; key: Uint8Array | null; until: number }
     const rows = await database.query<Row>(call, WINDOWS, [queue, from])
     const last = rows.at(-1)

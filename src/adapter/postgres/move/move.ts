@@ -68,7 +68,9 @@ export function postgresMigration(database: Database, notifier: Pick<PostgresNot
       return rows.map(({ rules, ...queue }) => ({ type: 'queue', ...queue, ...movedRules(rules) }))
     },
     size: (queue, call) => database.one<QueueSize>(call, SIZE, [queue]),
-    raise: async (number, call) => void (await database.query(call, RAISE, [number])),
+    raise: async (number, call) => {
+      await database.query(call, RAISE, [number])
+    },
     messages: (queue, call) => messagesOf(database, queue, call),
     expiry: async (topic, group, call) => {
       const [row] = await database.query<{ roster: string }>(call, EXPIRY, [topic, bytesOf(group)])

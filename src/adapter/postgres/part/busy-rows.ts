@@ -62,8 +62,9 @@ export class BusyRows {
       do await pause(REAL_TIME, pauseLength(PAUSES, round++), signal)
       while (await this.#questions.add('', row, { signal, timeout: Number.POSITIVE_INFINITY }))
     }
-    const all = async (signal: AbortSignal): Promise<void> =>
-      void (await Promise.all(rows.map((row) => wait(row, signal))))
+    const all = async (signal: AbortSignal): Promise<void> => {
+      await Promise.all(rows.map((row) => wait(row, signal)))
+    }
     return this.#database.calls.run(options, all, LATE)
   }
 

@@ -43,7 +43,7 @@ export class PostgresCaches {
     return this.#database.calls.run(options, async (signal) => {
       if (this.#reporting?.map === map) await Promise.allSettled([this.#reporting.done])
       await this.#report(map, signal)
-      for (const values = [map, keys ?? null, bytes ?? null]; ; ) {
+      for (const values = [map, keys ?? null, bytes ?? null]; ;) {
         const [row] = await this.#database.run<{ removed: number | null }>(TRIM, values, signal)
         if (typeof row?.removed !== 'number') continue
         if (row.removed > 0) this.#notifier.notify(topicOf('map', map))

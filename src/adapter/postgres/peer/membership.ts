@@ -175,7 +175,7 @@ export class PostgresMembership implements Membership {
     const { calls } = this.#parts.database
     const { clock, random } = REAL_TIME
     this.#wakeup = wakeup
-    for (let failingSince: Millis | undefined; !calls.closing.aborted; ) {
+    for (let failingSince: Millis | undefined; !calls.closing.aborted;) {
       // Let the other messages of this turn of the event loop join the parcel.
       await nextTurn()
       try {

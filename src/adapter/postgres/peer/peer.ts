@@ -54,7 +54,7 @@ export class PostgresPeer implements Peer {
 
   /** Gives the handler the items of a parcel from the peer. */
   unpack(parcel: Uint8Array, handler: PeerHandler): void {
-    for (const reader = new ByteReader(parcel); reader.remaining > 0 && !this.#hasLeft; ) {
+    for (const reader = new ByteReader(parcel); reader.remaining > 0 && !this.#hasLeft;) {
       if (reader.u8() === ITEM.receipt) this.#confirmed(reader.u32(), handler)
       else {
         const message = reader.blob()

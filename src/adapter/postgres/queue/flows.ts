@@ -114,7 +114,7 @@ export class PostgresFlows implements Flows {
       options,
       (signal) =>
         notifier.during(topicOf('room', queue), async (wakeup) => {
-          for (const { number } = readMessageId(id, 1); ; ) {
+          for (const { number } = readMessageId(id, 1); ;) {
             const message = await this.#messages.inspect(queue, id, { signal, timeout: Number.POSITIVE_INFINITY })
             if (message === undefined && (await database.run(REMOVED, [queue, number], signal)).length > 0)
               throw removedMessage(queue, id)

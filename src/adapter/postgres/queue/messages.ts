@@ -113,7 +113,7 @@ export class PostgresMessages implements Messages {
   ): AsyncGenerator<InspectedMessage> {
     const statement = key && state === 'delayed' ? PEEK_DELAYED : PEEK
     let last = after === undefined ? 0n : numberOf(after)
-    for (let left = limit; left > 0; ) {
+    for (let left = limit; left > 0;) {
       const values = [queue, state, last, Math.min(left, PAGE), key === undefined ? null : bytesOf(key)]
       const page = await this.#parts.database.query<MessageRow>(call, statement, values)
       for (const row of page) yield this.#inspected(row)

@@ -245,7 +245,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   async #fetch(wakeup: Wakeup, feed: MessageFeed): Promise<void> {
     const { notifier, defined } = this.#parts
     const { signal } = feed
-    for (let futile = 0; !signal.aborted; ) {
+    for (let futile = 0; !signal.aborted;) {
       const room = await this.#fetchPolicy.wanted(feed)
       // Stop here if the consumer has ended: its end makes room, too.
       if (signal.aborted) return

@@ -83,7 +83,7 @@ export class PostgresSchedules implements Schedules {
     await defined.define(queue)
     const { payload, ...plain } = { ...rule, payload: database.values.toStored(rule.payload) }
     // Try again if another process has changed the schedule at the same time.
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const [row] = await this.#parts.database.query<ScheduleRow>(options, ONE, [queue.name, bytesOf(id)])
       const known = row && this.#planned(row)
       if (known !== undefined && isSameRule(known.rule, rule)) return

@@ -67,7 +67,7 @@ export class PostgresTopicAdmin implements TopicAdmin {
     return database.calls.run(options, async (signal) => {
       const [row] = await database.run<{ id: bigint }>(ID, [topic, partition], signal)
       const records: ReadRecord[] = []
-      for (let next = from; row !== undefined && records.length < limit; ) {
+      for (let next = from; row !== undefined && records.length < limit;) {
         const [page] = await readPages(
           database,
           [{ topic, id: row.id, partition, next }],

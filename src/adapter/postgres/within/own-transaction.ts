@@ -189,7 +189,7 @@ export class OwnTransaction {
    */
   async #ask<Row>(asked: Statement | RowsAsJson, values: Values, call: Call): Promise<Row[]> {
     const json = 'json' in asked ? asked.json : `(SELECT coalesce(json_agg(r), '[]') FROM (${asked.text}) r)`
-    for (let expected = this.#id; ; ) {
+    for (let expected = this.#id; ;) {
       if (call.givenUp !== undefined) throw call.givenUp.reason
       if (this.#hasEnded) throw ended()
       const test = expected === undefined ? 'IS NOT NULL' : `= $${values.length + 1}`

@@ -130,7 +130,7 @@ export async function surely(
   isEnd = true,
 ): Promise<void> {
   const end = performance.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-  for (let doubt: TroupeError | undefined; ; ) {
+  for (let doubt: TroupeError | undefined; ;) {
     try {
       await settle({ ...options, timeout: Math.max(1, end - performance.now()) })
       return

@@ -267,7 +267,11 @@ export abstract class Process implements Target {
     })
     this.#timers ??= new Set()
     this.#timers.add(timer)
-    return { cancel: () => void (this.#timers?.delete(timer) === true && timer.cancel()) }
+    return {
+      cancel: () => {
+        if (this.#timers?.delete(timer) === true) timer.cancel()
+      },
+    }
   }
 
   /** Ends the process at once, without clean-up. */

@@ -106,7 +106,9 @@ export class Caches {
       ...this.#ports,
       settled: () => this.#unfollowed,
       ask: (shard, options) => required(maps.changedKeys?.(map, shard, options), 'a driver that supports caches'),
-      unused: () => void (this.#byMap.get(map) === cache && this.#byMap.delete(map)),
+      unused: () => {
+        if (this.#byMap.get(map) === cache) this.#byMap.delete(map)
+      },
     })
     return cache
   }

@@ -172,6 +172,8 @@ function followedLease(lease: LeaseHold, caches: Caches): LeaseHold {
         () => lease.set(map, key, value, options),
       )
     },
-    end: async (options) => void (await writing(forgetMaps, () => lease.end(options))),
+    end: async (options) => {
+      await writing(forgetMaps, () => lease.end(options))
+    },
   }
 }

@@ -84,9 +84,7 @@ type Several<Value> = { readonly values: readonly Value[] }
 type Parts = HandleParts
 type Steps = readonly EventualStep[]
 type AnyDefinition<Value, Input> =
-  | EventualMapDefinition<Value, Input>
-  | KeepBothMapDefinition<Value, Input>
-  | CrdtMapDefinition<Value, unknown>
+  EventualMapDefinition<Value, Input> | KeepBothMapDefinition<Value, Input> | CrdtMapDefinition<Value, unknown>
 
 /** The result of a read before its values are decoded. */
 interface Found extends EventualResult {

@@ -114,8 +114,7 @@ export type EventualMapEntry<Content> = Content & {
 
 /** A change of a key at the program's node. A change of the type `'set'` has the whole value, as a read would return it. */
 export type EventualMapChange<Content> =
-  | ({ readonly type: 'set' } & EventualMapEntry<Content>)
-  | { readonly type: 'delete' | 'expired'; readonly key: string }
+  ({ readonly type: 'set' } & EventualMapEntry<Content>) | { readonly type: 'delete' | 'expired'; readonly key: string }
 
 /** Options of a scan of an eventually consistent map. */
 export interface EventualMapScanOptions extends EventualCallOptions {

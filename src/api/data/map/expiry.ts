@@ -6,7 +6,7 @@ import { TroupeError } from '../../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ExpiryOptions, MapLimit } from '../../../contract/contract.ts'
-import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import { type CompleteDriver, requireFacet } from '../../../contract/middleware/complete.ts'
 import { NO_OPTIONS } from '../call.ts'
 
 export const EXPIRY_OPTIONS: ReadonlySet<string> = new Set(['ttl', 'keepTtl'])
@@ -61,8 +61,7 @@ export function expiryOf(map: Lifetime, given: ExpiryOptions, driver: CompleteDr
   const ttl = given.ttl ?? map.ttl ?? Number.POSITIVE_INFINITY
   const isTimed = ttl !== Number.POSITIVE_INFINITY
   if (!isTimed && given.keepTtl !== true) return NO_OPTIONS
-  // Reading a facet throws if the driver lacks it.
-  void driver.expiry
+  requireFacet(driver, 'expiry')
   return { ...(isTimed && { ttl }), ...(given.keepTtl === true && { keepTtl: true }) }
 }
 

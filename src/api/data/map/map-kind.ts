@@ -85,7 +85,7 @@ export function toolDefinition(map: KnownMap, merge: unknown = 'last-writer-wins
 /** Whether a scan has yielded a `crdt` value, which tools cannot read because they do not know its type. */
 export function hasCrdtValue(entry: { readonly value?: unknown }): boolean {
   try {
-    void entry.value
+    Reflect.get(entry, 'value')
     return false
   } catch (error) {
     return isTroupeError(error, 'CONFLICT')

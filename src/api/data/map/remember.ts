@@ -109,7 +109,9 @@ export class Computations {
       request.isSent = true
       return guardOf(this.#ports, call)
     }
-    const forget = (): void => void (this.#requests.get(line) === request && this.#requests.delete(line))
+    const forget = (): void => {
+      if (this.#requests.get(line) === request) this.#requests.delete(line)
+    }
     const request = { guard: Promise.resolve(last?.guard).then(send, send).finally(forget), isSent: false }
     this.#requests.set(line, request)
     return request.guard
@@ -117,7 +119,9 @@ export class Computations {
 
   #await(line: string, guard: Revision, call: Recall<unknown>): Promise<Result> {
     const running = this.#running.get(line)
-    const ended = (): void => void (this.#running.get(line) === computation && this.#running.delete(line))
+    const ended = (): void => {
+      if (this.#running.get(line) === computation) this.#running.delete(line)
+    }
     const computation: Computation =
       running?.guard === guard ? running : new Computation(this.#ports, call, guard, ended)
     this.#running.set(line, computation)

@@ -5,6 +5,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { checkKey } from '../../data/key.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import { defineEntity } from '../definition/define.ts'
@@ -39,8 +40,7 @@ export class EntitiesByName {
 
   constructor(parts: EntityParts) {
     checkOwnership(parts.driver)
-    // Read this facet, because that throws if the driver connects no programs.
-    void parts.driver.peers
+    requireFacet(parts.driver, 'peers')
     this.#parts = parts
     this.#entities = new Entities(parts, [])
   }

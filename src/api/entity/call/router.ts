@@ -9,6 +9,7 @@ import { Deadlines } from '../../../call/deadlines.ts'
 import { IDEMPOTENT, retry } from '../../../call/retry.ts'
 import type { Shards } from '../../../contract/contract.ts'
 import { outsideOnly } from '../../../contract/errors.ts'
+import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { unsupported } from '../../../contract/middleware/lacking.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
@@ -245,8 +246,8 @@ export class EntityRouter implements Route, Caller, CallReceiver {
 /** Throws `UNSUPPORTED` unless programs can own the shards of this driver. */
 export function checkOwnership(driver: MessageParts['driver']): void {
   if (driver.lacks?.includes('maps.entities') === true) unsupported(driver.name, 'maps.entities')
-  // Read these facets, because that throws if the driver lacks one of them.
-  void [driver.transactions, driver.locks]
+  requireFacet(driver, 'transactions')
+  requireFacet(driver, 'locks')
 }
 
 /**

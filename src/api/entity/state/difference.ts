@@ -49,7 +49,7 @@ function matched(former: Uint8Array, next: Uint8Array, whole: Gap): readonly Hun
   const hunks: Hunk[] = []
   let { from, start } = whole
   let hash = hashOf(next, start)
-  for (let at = start; at + BLOCK <= whole.end; ) {
+  for (let at = start; at + BLOCK <= whole.end;) {
     const block = blocks.get(hash) ?? -1
     const length =
       block < from ? 0 : commonLength(former, next, { from: block, until: whole.until, start: at, end: whole.end })

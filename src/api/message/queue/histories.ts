@@ -12,6 +12,7 @@ import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { LISTENERS, type Listener, noticeQueueOf } from '../../../contract/convention/death-notice.ts'
 import { KnownRules } from '../../../contract/convention/known-rules.ts'
 import { keptRules } from '../../../contract/convention/retention.ts'
+import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { outside } from '../../../contract/middleware/within.ts'
 import { type HistoryOption, type HistoryRules, type HistoryTopics, historyTopicsOf } from '../history.ts'
 import type { MessageParts, QueueHistories } from '../parts.ts'
@@ -125,10 +126,10 @@ export class Histories implements QueueHistories {
     const { reportsDeaths, canPublish } = engineOf(parts, name)
     if (!(reportsDeaths && canPublish)) return false
     try {
-      void [driver.maps, driver.topics]
+      requireFacet(driver, 'maps')
+      requireFacet(driver, 'topics')
       return 'read' in driver.topicAdmin && driver.lacks?.includes('topics.count') !== true
     } catch {
-      // Reading a facet throws if the driver lacks it.
       return false
     }
   }

@@ -81,7 +81,7 @@ async function* newestFirst(
     const found = await driver.topicAdmin.read?.(finished.name, { partition: 0, from, limit }, call)
     return found?.filter(({ offset }) => offset < until) ?? []
   }
-  for (let until = before === undefined || before > end ? end : before; until > oldest; ) {
+  for (let until = before === undefined || before > end ? end : before; until > oldest;) {
     const from = until - PAGE > oldest ? until - PAGE : oldest
     const page = await read(from, until, Number(until - from))
     for (const { offset, time, key, payload } of page.toReversed()) {

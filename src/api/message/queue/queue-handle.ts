@@ -34,6 +34,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { SENT_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import { cannotFind, noKeys } from '../../../contract/errors.ts'
+import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { outside, refuseWithin } from '../../../contract/middleware/within.ts'
 import {
   CALL_OPTIONS,
@@ -197,7 +198,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     const { clock, driver } = this.#parts
     refuseWithin(driver, '`queue.request`, whose result would need the commit,')
     // A driver without results refuses here, before the message is sent.
-    void driver.flows
+    requireFacet(driver, 'flows')
     const { timeout = DEFAULT_TIMEOUT_MS, signal, headers } = options
     const deadline = clock.now() + timeout
     const { id } = await this.send(value, { ...options, timeout, headers: { ...headers, [REQUEST_HEADER]: '1' } })

@@ -45,10 +45,7 @@ export interface CalendarTime {
 
 /** A day of a week or month. */
 export type CalendarDay =
-  | Weekday
-  | number
-  | 'last day'
-  | `${'first' | 'second' | 'third' | 'fourth' | 'last'} ${Weekday}`
+  Weekday | number | 'last day' | `${'first' | 'second' | 'third' | 'fourth' | 'last'} ${Weekday}`
 
 /** When a schedule is due. */
 export type ScheduleTime =

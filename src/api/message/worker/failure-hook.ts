@@ -31,7 +31,9 @@ export function withDeaths<Value, Input>(
   }
   const options = { concurrency: 16, ...(signal && { signal }) }
   const notices = new NoticeWorker(parts, { definition, listener: 'failure', handler }, options)
-  const close = async (): Promise<void> => void (await Promise.all([worker.close(), notices.close()]))
+  const close = async (): Promise<void> => {
+    await Promise.all([worker.close(), notices.close()])
+  }
   void worker.ended.catch(() => undefined).then(() => notices.drain())
   return {
     ended: worker.ended,

@@ -34,8 +34,7 @@ const MOST_COMMITS = 100
 
 /** The result of `defineMap` or `defineEntity`. */
 export type Convertible =
-  | { readonly kind: 'map'; readonly name: string }
-  | { readonly kind: 'entity'; readonly map: string }
+  { readonly kind: 'map'; readonly name: string } | { readonly kind: 'entity'; readonly map: string }
 
 /** Options of `troupe.cluster.convert`. The `timeout` covers a single read or write. */
 export interface ConvertOptions extends CallOptions<Duration> {
@@ -282,7 +281,8 @@ class Conversion {
       for (let attempt = 1; ; attempt++) {
         const effects = [{ type: 'expect', ...place, ifRevision: revision } as const, ...(await plan())]
         try {
-          return void (await parts.driver.transactions.commit(place, effects, call))
+          await parts.driver.transactions.commit(place, effects, call)
+          return
         } catch (error) {
           if (!isTroupeError(error, 'CONFLICT')) throw error
           await confirm()

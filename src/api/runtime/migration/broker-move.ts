@@ -3,6 +3,7 @@
 import { invalidArgument, unknownName } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { MarkSubject, NamedQueue, NamedTopic } from '../../../contract/contract.ts'
+import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { abilityOf, usedBy } from '../../../contract/middleware/lacking.ts'
 import { lossesOfListeners, lossesOfQueue, sendQueue, usersOfQueue } from './broker-queues.ts'
 import { BrokerTopic } from './broker-topic.ts'
@@ -104,8 +105,7 @@ export class BrokerMove {
     const losses: string[] = []
     const amounts = { messages: 0, records: 0 }
     for (const queue of queues) {
-      // Read this facet, because that throws if the broker lacks it.
-      void target.driver.queues
+      requireFacet(target.driver, 'queues')
       await this.#checkUnused(queue)
       const { living, dead } = await sizeOfQueue(source, queue.name, call)
       amounts.messages += living + dead

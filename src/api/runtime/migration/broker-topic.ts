@@ -123,7 +123,7 @@ export class BrokerTopic {
   /** Waits until all published records are read back, and returns the position after them. */
   async #position(): Promise<Position> {
     const { clock, call, target } = this.#ports
-    for (let found = -1, deadline = 0; this.#found.sum.count < this.#sent.sum.count; ) {
+    for (let found = -1, deadline = 0; this.#found.sum.count < this.#sent.sum.count;) {
       if (this.#failure !== undefined) throw this.#failure.error
       if (this.#found.sum.count > found) [found, deadline] = [this.#found.sum.count, clock.now() + SILENCE_MS]
       if (clock.now() > deadline) {

@@ -47,7 +47,7 @@ export class ChangedKeys {
   }
 
   async #fetch(): Promise<void> {
-    for (let isComplete = false; !isComplete; ) {
+    for (let isComplete = false; !isComplete;) {
       const page = await this.#source.changes(this.#position, this.#ports.call)
       const { maps } = this.#changes
       if (page.maps === 'all') this.#changes.isAll = true

@@ -110,7 +110,7 @@ export class KeyCopy {
   async #copyChanged(map: string, keys: readonly string[]): Promise<void> {
     const { call, clock, onProgress } = this.#ports
     const size = new PageSize()
-    for (let done = 0; done < keys.length; ) {
+    for (let done = 0; done < keys.length;) {
       const places = keys.slice(done, done + size.items).map((key) => ({ map, key }))
       const [wanted, present] = await Promise.all([this.#source.find(places, call), this.#target.find(places, call)])
       await this.#write(

@@ -24,7 +24,7 @@ export async function* recordsOf({ driver }: Side, stretch: Stretch, call: CallO
   const read = driver.topicAdmin.read?.bind(driver.topicAdmin)
   if (read === undefined) throw new TroupeError('UNSUPPORTED', `the driver '${driver.name}' cannot read single records`)
   const size = new PageSize()
-  for (let { from } = stretch; from < until; ) {
+  for (let { from } = stretch; from < until;) {
     const limit = Math.min(size.items, Number(until - from))
     const records = (await read(topic, { partition, from, limit }, call)).filter(({ offset }) => offset < until)
     const last = records.at(-1)

@@ -156,7 +156,9 @@ export class Commander {
     const isForOwner = 'isUnchecked' in command
     // The tries that may have applied the command.
     let tries = 0
-    const placed = (): void => void tries++
+    const placed = (): void => {
+      tries++
+    }
     signal?.throwIfAborted()
     this.#parts.closed.throwIfAborted()
     for (let round = 0; ; round++) {
@@ -182,7 +184,7 @@ export class Commander {
     const { clock } = this.#parts
     const { signal, deadline } = endOfCall(this.#parts, options)
     let tries = 0
-    const placed = asked.type === 'update' ? (): void => void tries++ : undefined
+    const placed = asked.type === 'update' ? (): number => tries++ : undefined
     signal?.throwIfAborted()
     if (this.#posted !== undefined) await this.#posted.awaitSignals(id, options)
     for (let round = 0; ; await pause(this.#parts, retryDelay(this.#parts, round++))) {

@@ -11,6 +11,7 @@ import {
 import { compareKeys } from '../../../base/key/key-order.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
+import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, callOf, checkedCall, checkSignal } from '../../data/call.ts'
 import { checkDate } from '../../data/date.ts'
 import { endOfPrefix } from '../../data/key.ts'
@@ -66,8 +67,7 @@ export function checkedSearch(options: RunListOptions): Search {
 /** Throws `UNSUPPORTED` unless the engine can run workflows. */
 export function checkEngine({ driver }: Parts): void {
   checkOwnership(driver)
-  // Read this facet, because that throws if the driver lacks it.
-  void driver.expiry
+  requireFacet(driver, 'expiry')
 }
 
 export async function* listRuns(parts: WorkflowParts, given: RunListOptions): AsyncGenerator<RunSummary> {
@@ -91,7 +91,7 @@ export async function* listRuns(parts: WorkflowParts, given: RunListOptions): As
   }
   try {
     const heads = (await Promise.all(scans.map(next))).flat()
-    for (let left = limit; left > 0; ) {
+    for (let left = limit; left > 0;) {
       const newest = heads.sort((one, other) => compareRuns(one.run, other.run)).pop()
       if (newest === undefined) return
       if (others.length === 0 || hasLabels(await headOf(parts, newest.run, call), others)) {
@@ -168,7 +168,7 @@ export async function countRuns(
 /** Reads the first key of each workflow, and skips its others. */
 export async function workflowNames(parts: Parts, options: CallOptions, index: Index = ALL_RUNS): Promise<string[]> {
   const names: string[] = []
-  for (let known = -1; known < names.length; ) {
+  for (let known = -1; known < names.length;) {
     known = names.length
     const from = known === 0 ? '' : `${names.at(-1)}!`
     for await (const run of scanRuns(parts, index, { from, until: '' }, { ...options, reverse: false, limit: 1 }))

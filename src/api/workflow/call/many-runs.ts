@@ -79,7 +79,7 @@ export class ManyRuns {
     let total = 0
     await this.#reporting(async () => {
       if (onProgress !== undefined) for await (const _ of this.#scan(states)) total++
-      for (let known = -1; known < this.#seen.size; ) {
+      for (let known = -1; known < this.#seen.size;) {
         known = this.#seen.size
         await this.#each(states, async (run) => {
           if (this.#seen.has(keyOf(run))) return

@@ -17,15 +17,7 @@ import type { AnySignals, RunLabels } from './workflow.ts'
  * - `'completed'`, `'failed'`, `'cancelled'`, `'killed'`: it has ended.
  */
 export type RunState =
-  | 'queued'
-  | 'running'
-  | 'waiting'
-  | 'paused'
-  | 'stuck'
-  | 'completed'
-  | 'failed'
-  | 'cancelled'
-  | 'killed'
+  'queued' | 'running' | 'waiting' | 'paused' | 'stuck' | 'completed' | 'failed' | 'cancelled' | 'killed'
 
 /** A run, as lists and watches show it. */
 export interface RunSummary {

@@ -286,7 +286,9 @@ export class RunAccess implements WorkflowRun {
     // The code may await the scope later, or never.
     result.catch(() => {})
     return Object.assign(result, {
-      cancel: () => void (this.#isInActivation('scope') && end(() => calls.cancel(scope))),
+      cancel: () => {
+        if (this.#isInActivation('scope')) end(() => calls.cancel(scope))
+      },
     })
   }
 
@@ -317,7 +319,9 @@ export class RunAccess implements WorkflowRun {
     return Object.assign(calls.call('child', definition.name, scope, { child }) as Promise<never>, {
       id,
       signal: (name: string, value?: unknown) => this.#send(definition, id, name, value),
-      cancel: () => void (this.#isInActivation('child') && calls.mark(scope, 'a child')),
+      cancel: () => {
+        if (this.#isInActivation('child')) calls.mark(scope, 'a child')
+      },
     })
   }
 

@@ -31,7 +31,7 @@ const FULL_PAUSE_MS: Millis = 500
 const LOST = { runs: 3, ms: 10_000, leastMs: 100 } as const
 
 export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
-  labels(): Head['labels']
+  readonly labels: () => Head['labels']
   readonly parts: TransactionParts &
     Pick<MessageParts, 'around' | 'activity'> & { readonly engineClock: Clock; readonly closed: AbortSignal }
   readonly run: { readonly name: string; readonly id: string }

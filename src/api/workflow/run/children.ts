@@ -25,7 +25,7 @@ export interface ChildPorts {
   readonly log: RunLog
   readonly head: Head
   /** The run's labels, with the changes that its code has just made. */
-  labels(): Head['labels']
+  readonly labels: () => Head['labels']
   change(plan: (draft: Draft) => void): Promise<void>
   /** Counts a call as busy until this work has ended. */
   during(call: Call, work: Promise<unknown>): void

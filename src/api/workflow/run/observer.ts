@@ -14,13 +14,7 @@ import type { StepAttempt } from './attempt.ts'
 const QUIET_MS: Millis = 10_000
 
 export type RunWarning =
-  | 'RUN_LONG'
-  | 'RUN_PAUSED'
-  | 'RUN_STUCK'
-  | 'RUN_INTERRUPTED'
-  | 'PROMISE_FORGOTTEN'
-  | 'SIGNAL_UNREAD'
-  | 'UNDO_FAILED'
+  'RUN_LONG' | 'RUN_PAUSED' | 'RUN_STUCK' | 'RUN_INTERRUPTED' | 'PROMISE_FORGOTTEN' | 'SIGNAL_UNREAD' | 'UNDO_FAILED'
 
 export class RunObserver {
   readonly #store: RunStore

@@ -162,7 +162,7 @@ export class Backup {
     const names = new Set<string>()
     if ((header.ranges ?? []).length === 0) return names
     const readAll = async (shard: number): Promise<boolean> => {
-      for (let part = 0; ; ) {
+      for (let part = 0; ;) {
         const found = await this.#ask(shard, { step: 'leased', backup: header.backup, part }, options)
         if (found.state !== COPY_ANSWER.more) return found.state === COPY_ANSWER.done
         for (const reader = new ByteReader(found.part); reader.remaining > 0; part++)
@@ -281,7 +281,7 @@ function versionName({ map, key, revision }: Pick<Binding, 'map' | 'key' | 'revi
  * It also gives them new revisions, by which no lease would know its keys, so these are left out.
  */
 function addRecords(part: Uint8Array, blocks: EntryBlocks, leased: ReadonlySet<string>): void {
-  for (const reader = new ByteReader(part); reader.remaining > 0; ) {
+  for (const reader = new ByteReader(part); reader.remaining > 0;) {
     const { map, key: bytes, revision, value, expiresAt } = readRecord(reader)
     const key = DECODER.decode(bytes)
     if (leased.size > 0 && leased.has(versionName({ map, key, revision }))) continue

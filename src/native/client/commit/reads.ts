@@ -125,7 +125,7 @@ export class Snapshots {
   /** Held keys can still expire. Reads them again if one may have done so while the others were read. */
   async #findHeld(keys: readonly Place[], deadline: Deadline): Promise<readonly Found[]> {
     const { clock } = this.#router
-    for (let before: readonly Found[] = []; ; ) {
+    for (let before: readonly Found[] = []; ;) {
       const began = clock.now()
       const found = await this.#find(keys, deadline.options())
       const mayHaveEnded = ({ entry }: Found): boolean =>

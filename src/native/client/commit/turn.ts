@@ -110,7 +110,7 @@ export class NativeTurn implements Turn {
     const { clock } = this.#router
     const requests = this.#requestsFor(holds)
     this.#requests.push(...requests)
-    for (let isSettled = requests.length === 0; !isSettled; ) {
+    for (let isSettled = requests.length === 0; !isSettled;) {
       const before = requests.map(({ ticket }) => ticket)
       const grantedAt = await Promise.all(
         requests.map((request) => this.#ask(request, home, deadline).then(() => clock.now())),

@@ -183,7 +183,7 @@ export class NativeEventualMaps implements EventualMaps {
   async *stored(map: string, range: KeyRange, options: EventualScanOptions): AsyncGenerator<FoundEntry> {
     const { isNewest, isContested } = options
     let selection: Selection = { map, from: range.from, until: range.until, isNewest, isContested }
-    for (let left = options.limit; left > 0; ) {
+    for (let left = options.limit; left > 0;) {
       const request = { type: 'scan', selection, limit: Math.min(left, PAGE_ENTRIES) } as const
       const { entries, next } = await this.#submit(SCAN, { map }, request, options)
       yield* entries

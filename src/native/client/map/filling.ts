@@ -18,7 +18,7 @@ export async function whenFilled<Options extends CallOptions, Result>(
   const { signal, timeout = DEFAULT_TIMEOUT_MS } = options
   const deadline = ports.clock.now() + timeout
   let backoff: Backoff | undefined
-  for (let left = timeout; ; ) {
+  for (let left = timeout; ;) {
     try {
       return await call(backoff === undefined ? options : { ...options, timeout: left })
     } catch (error) {

@@ -57,7 +57,7 @@ export class RangedMaps {
     await this.whenReady(options)
     let rest: KeyRange | undefined = range
     let following = this.page(map, rest, options)
-    for (let left = options.limit; left > 0 && rest !== undefined; ) {
+    for (let left = options.limit; left > 0 && rest !== undefined;) {
       const page: RangePage | undefined = await following
       if (page === undefined) return
       if (page.missing !== undefined) options.onMissing?.(page.missing)

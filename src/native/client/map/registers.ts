@@ -126,7 +126,7 @@ export class NativeRegisters implements Registers {
   ): AsyncGenerator<ListedRegister> {
     const waitMs = waitOf(options)
     let start: string | undefined = from
-    for (let left = options.limit; left > 0 && start !== undefined; ) {
+    for (let left = options.limit; left > 0 && start !== undefined;) {
       const writer = new ByteWriter()
       writeRegisterListCall(writer, { from: start, until, limit: Math.min(left, PAGE_LIMIT), isBare, waitMs })
       const page: RegisterPage = await this.#router.submit(new Operation(LIST, { value: writer.take() }), options)

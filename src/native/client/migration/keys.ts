@@ -87,7 +87,7 @@ interface Search {
 
 async function findIn(shards: MigrationShards, { shard, places, found }: Search, options: CallOptions): Promise<void> {
   const query = new ByteWriter()
-  for (let at = 0; at < places.length; ) {
+  for (let at = 0; at < places.length;) {
     const rest = places.slice(at)
     const answer = await shards.ask(MIGRATION_QUERY.find, shard, options, (writer) => {
       const start = writer.length

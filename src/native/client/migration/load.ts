@@ -310,7 +310,7 @@ export class Load {
   /** Sends one command after the other, so that none overtakes one that has failed. */
   async #send(shard: number, parts: readonly Part[], stored?: (part: Part) => void): Promise<void> {
     const floor = floorPart(this.#floor)
-    for (let from = 0; from < parts.length; ) {
+    for (let from = 0; from < parts.length;) {
       const { value, count } = encodeLoad(this.#options.step, [floor, ...parts.slice(from, from + PARTS_LIMIT - 1)])
       await this.#router.submit(new Operation(LOAD, { shard, value }), this.#options)
       if (stored !== undefined) for (const part of parts.slice(from, from + count - 1)) stored(part)

@@ -95,7 +95,7 @@ async function drain(shards: MigrationShards, isEngine: boolean, options: CallOp
   const round = (earlier: readonly Progress[] = []): Promise<readonly Progress[]> =>
     Promise.all(asked.map((shard, at) => askProgress(shards, shard, options, earlier[at]?.emitted)))
   const isIdle = ({ pending }: Progress): boolean => pending === 0
-  for (let before = await round(); ; ) {
+  for (let before = await round(); ;) {
     const earlier = before
     const now = await round(earlier)
     const isUnchanged = earlier.every(isIdle) && now.every(({ emitted }, at) => emitted === earlier[at]?.emitted)

@@ -85,7 +85,7 @@ export class QueueReader {
   /** Asks all shards for their next page at once. The messages of a key are in one shard. */
   async *pages(): AsyncGenerator<readonly (MovedMessage | MovedWindow)[]> {
     const shards = await this.#ports.shards.router.whenReady(this.#options)
-    for (let open = shards.map((shard) => ({ shard, after: 0 })); open.length > 0; ) {
+    for (let open = shards.map((shard) => ({ shard, after: 0 })); open.length > 0;) {
       const pages = await Promise.all(open.map(({ shard, after }) => this.#page(shard, after)))
       for (const { shard, messages } of pages) yield* this.#withPayloads(messages, shard)
       open = pages.filter(({ after }) => after > 0)
@@ -173,7 +173,7 @@ export class QueueReader {
     const isNew = ({ deduplication, until }: MovedWindow): boolean =>
       seen.size < seen.add(`${until} ${deduplication}`).size
     const readers = shards.map((shard) => this.#ports.shards.pages(listing, shard, this.#options))
-    for (let isOver = false; !isOver; ) {
+    for (let isOver = false; !isOver;) {
       const pages = await Promise.all(readers.map((reader) => reader.next()))
       isOver = pages.every(({ done }) => done === true)
       const windows = pages.flatMap(({ done, value }) => (done === true ? [] : value.filter(isNew)))

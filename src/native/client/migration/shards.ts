@@ -57,7 +57,7 @@ export class MigrationShards {
 
   /** Yields the pages of a list in one shard. */
   async *pages<Item>(listing: Listing<Item>, shard: number, options: CallOptions): AsyncGenerator<readonly Item[]> {
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const from = after
       const answer = await this.ask(listing.kind, shard, options, (writer) => listing.encode(writer, from))
       const page = itemsOf(answer, listing.read)
@@ -82,6 +82,6 @@ export class MigrationShards {
 /** Reads the items that follow the head of an answer. */
 export function itemsOf<Item>(answer: Uint8Array, read: (reader: ByteReader) => Item): readonly Item[] {
   const items: Item[] = []
-  for (const reader = new ByteReader(answer, ANSWER_HEAD_BYTES); reader.remaining > 0; ) items.push(read(reader))
+  for (const reader = new ByteReader(answer, ANSWER_HEAD_BYTES); reader.remaining > 0;) items.push(read(reader))
   return items
 }

@@ -160,7 +160,7 @@ export class Notes {
 function readNotes(bytes: Uint8Array): { readonly round: number; readonly begun: readonly Begun[] } {
   const begun: Begun[] = []
   let round: number | undefined
-  for (let at = 0; at + HEAD_BYTES <= bytes.length; ) {
+  for (let at = 0; at + HEAD_BYTES <= bytes.length;) {
     const reader = new ByteReader(bytes, at)
     const length = reader.u32()
     const checksum = reader.u32()

@@ -217,7 +217,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
     const begin = last === undefined ? { shard: 0, number: 0 } : readMessageId(last, groups.length)
     let left = limit
     for (let { shard } = begin; shard < groups.length; shard++) {
-      for (let after = shard === begin.shard ? begin.number : 0; left > 0; ) {
+      for (let after = shard === begin.shard ? begin.number : 0; left > 0;) {
         const page = { after, limit: Math.min(left, PAGE_LIMIT), key }
         const value = this.#router.bodies.write((writer) => encodePeek(writer, queue, state, page))
         const messages = decodePeek(await this.#router.submit(new Operation(ASK, { shard, value }), options))
@@ -240,7 +240,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
     const begin = after === undefined ? { shard: 0, number: 0 } : readMessageId(after, groups.length)
     let left = limit
     for (let { shard } = begin; shard < groups.length; shard++) {
-      for (let last = shard === begin.shard ? begin.number : 0; left > 0; ) {
+      for (let last = shard === begin.shard ? begin.number : 0; left > 0;) {
         const range = { after: last, limit: Math.min(left, PAGE_LIMIT) }
         const page = await askHeld(this.#router, { queue, shard }, range, options)
         const found = await allEnded(page.map(({ number }) => this.#read(queue, { shard, number }, options)))

@@ -2,7 +2,7 @@
 
 import { checkInteger, invalidArgument } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
-import { TroupeError } from '../../../base/error.ts'
+import type { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import { TURN_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'

@@ -71,5 +71,5 @@ export async function readPages(
     shards.map(async (shard) => ({ shard, page: new Uint8Array(await ask(shard, first)) })),
   )
   for (const { shard, page } of firsts)
-    for (let after = read(page); after !== undefined; ) after = read(await ask(shard, after))
+    for (let after = read(page); after !== undefined;) after = read(await ask(shard, after))
 }

@@ -178,7 +178,7 @@ export class PartitionReader implements StreamHandler {
     // The next records have expired. Nobody takes such an event, so its credit goes back at once.
     if (all.length === 0) this.#stream?.credit(bytes.length)
     else this.#untaken += bytes.length
-    for (let from = 0; from < all.length; ) {
+    for (let from = 0; from < all.length;) {
       const room = this.#place.batch - (this.#newest?.records.length ?? 0)
       const part = all.slice(from, from + (room || this.#place.batch))
       const last = part.at(-1)

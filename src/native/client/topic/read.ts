@@ -19,7 +19,7 @@ export async function readRecords(
   options: CallOptions,
 ): Promise<readonly ReadRecord[]> {
   const found: ReadRecord[] = []
-  for (let offset = Number(from); found.length < limit; ) {
+  for (let offset = Number(from); found.length < limit;) {
     const records = await fetchRecords(router, { topic, partition, offset, limitBytes: PAGE_BYTES }, options)
     if (records.length === 0) break
     for (const record of records) found.push(new PresentRecord(record, topic, partition))

@@ -184,7 +184,7 @@ export class LocalLog implements Holding {
     const { group } = this.#options
     const snapshot = snapshots.newest(group)
     if (snapshot !== undefined) {
-      for (let at = 0; at < snapshot.bytes; ) {
+      for (let at = 0; at < snapshot.bytes;) {
         const length = new ByteReader(snapshot.read(at, 4)).u32()
         this.#data.replay(snapshot.read(at + 4, length))
         at += 4 + length
@@ -202,11 +202,11 @@ export class LocalLog implements Holding {
       log.stage(group, { type: 'snapshot', position, chain: snapshot?.header.chain ?? 0 })
       this.#last = this.#snapshotEnd
     } else log.compact(group, { index: this.#snapshotEnd, term: TERM })
-    for (let from = this.#snapshotEnd + 1; from <= this.#last; ) {
+    for (let from = this.#snapshotEnd + 1; from <= this.#last;) {
       const entries = log.entries(group, { from, until: this.#last + 1, bytes: TURN_BYTES })
       for (const { payload } of entries) {
         this.#loggedBytes += payload.length
-        for (const reader = new ByteReader(payload); reader.remaining > 0; ) this.#data.replay(reader.blob())
+        for (const reader = new ByteReader(payload); reader.remaining > 0;) this.#data.replay(reader.blob())
       }
       from += entries.length
     }

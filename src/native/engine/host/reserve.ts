@@ -197,7 +197,7 @@ export class Reserve {
   #refill(): void {
     const until = Math.min(this.#wantedBytes, this.#bytes + REFILL_BYTES)
     const fill = (part: Part, file: DiskFile): void => {
-      for (let step = ZEROS.length; this.#bytes < until; ) {
+      for (let step = ZEROS.length; this.#bytes < until;) {
         const zeros = ZEROS.subarray(0, Math.min(step, Math.ceil(until - this.#bytes)))
         const error = catchDiskError(() => file.write(part.bytes, zeros))
         if (error === undefined) {

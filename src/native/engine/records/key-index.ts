@@ -144,7 +144,7 @@ export class KeyIndex {
    * once.
    */
   *leaves(): Generator<SavedLeaf> {
-    for (let low: Uint8Array | undefined = new Uint8Array(0); low !== undefined; ) {
+    for (let low: Uint8Array | undefined = new Uint8Array(0); low !== undefined;) {
       const { leaf: at, slot } = this.seek(spanOf(low))
       const leaf = this.#leaf(at)
       const saved: SavedLeaf = { low, skip: leaf.skip, words: leaf.wordsFrom(slot) }

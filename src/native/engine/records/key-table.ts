@@ -97,7 +97,7 @@ export class KeyTable<Sought extends Key = Key> {
    * the table is yielded once.
    */
   *segments(): Generator<{ readonly depth: number; readonly slots: Int32Array }> {
-    for (let hash = 0; hash < HASHES; ) {
+    for (let hash = 0; hash < HASHES;) {
       const { slots, depth } = this.#segment(hash)
       hash += HASHES / 2 ** depth
       yield { depth, slots: new Int32Array(slots.buffer) }

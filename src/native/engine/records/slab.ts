@@ -166,7 +166,7 @@ function makeStages(): readonly Uint8Array[] {
 
 function makeSlotSizes(): readonly number[] {
   const sizes: number[] = []
-  for (let size = GRAIN_BYTES; size < LARGEST_SLOT_BYTES; ) {
+  for (let size = GRAIN_BYTES; size < LARGEST_SLOT_BYTES;) {
     sizes.push(size)
     const step = Math.max(GRAIN_BYTES, 2 ** Math.floor(Math.log2(size / 8)))
     size += step

@@ -475,7 +475,9 @@ function leftoverOf(machine: Machine): readonly string[] {
     // Ignore idle sessions, which are removed when the next client arrives.
     session() {},
     expired: () => count('expired sessions'),
-    records: (map, { length }) => void (map.startsWith(REMEMBERED) || count(`records of map ${map}`, length)),
+    records: (map, { length }) => {
+      if (!map.startsWith(REMEMBERED)) count(`records of map ${map}`, length)
+    },
     section(type, section) {
       count(`bytes of ${nameOf(type)}`, section.remaining)
       section.at = section.end

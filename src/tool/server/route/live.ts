@@ -30,7 +30,7 @@ export function follow(
     return oldest
   }
   const followOne = async (get: string): Promise<void> => {
-    for (let last: string | undefined; !signal.aborted; ) {
+    for (let last: string | undefined; !signal.aborted;) {
       const since = ports.clock.now()
       const answer = await read(get)
       const text = JSON.stringify(answer)

@@ -48,7 +48,8 @@ function stopping(kind: 'queue' | 'workflow', fields: Record<string, Field<strin
     access: { right: 'admin', kind, name: kind },
     query: { ...fields, id: text('The id of the task.') },
     answer: async ({ nodes, namespace, nodeNames }, { query, options, may }) => {
-      const { id = '', [kind]: name = '' }: Partial<Record<string, string>> = query
+      const given: Partial<Record<string, string>> = query
+      const { id = '', [kind]: name = '' } = given
       if (!may('admin', kind, name)) throw new MissingGrants([`admin:${kind}`])
       const { answers, silent } = await nodes.ask('stopTask', { namespace, ...query, id }, await nodeNames(options))
       if ([...answers.values()].includes(true)) return { changed: 1 }

@@ -87,7 +87,7 @@ async function* recordsOf(
   topic: TroupeTopic<unknown>,
   options: TopicPeekOptions & { readonly from: bigint },
 ): AsyncGenerator<TopicRecord<unknown>> {
-  for (let { from } = options; ; ) {
+  for (let { from } = options; ;) {
     const records = await topic.peek({ ...options, from, limit: MOST_AT_ONCE })
     yield* records
     const last = records.at(-1)

@@ -6,7 +6,6 @@ import { type DateValue, dateAt, parseTime } from '../../../base/calendar/date.t
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import { BODY_PARTS_LIMIT, STORED_LIMIT_DEPTH, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
 import { bigintText, readBigint } from '../../../base/value/bigint-text.ts'
-import { asStored } from '../../../base/value/codec.ts'
 import { heldFields } from '../../../base/value/hidden-content.ts'
 import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
 import type { JsonValue } from './answer/basic.ts'
@@ -156,7 +155,7 @@ export function fromJson(json: JsonValue, place: Place = { above: [] }): unknown
 
 /** Like `fromJson`, for a file that a user imports. */
 export function fromExport(json: JsonValue): unknown {
-  return asStored(fromJson(json, { above: [], isExport: true }))
+  return fromJson(json, { above: [], isExport: true })
 }
 
 function inside(place: Place, container: object): Place {

@@ -96,7 +96,7 @@ test('if a call ends before its record was sent, it rejects with the reason, and
 test('if Kafka refuses a batch as too large, the driver divides it until only the record that is too large by itself is refused', () => {
   for (const [name, bytes] of Object.entries({ a: 100, b: 400, c: 100, d: 100 })) add(name, bytes)
   const limit = 300
-  for (let offset = 0n; !writer.isIdle; ) {
+  for (let offset = 0n; !writer.isIdle;) {
     const batch = next()
     const bytes = namesOf(batch).reduce((sum, name) => sum + (name === 'b' ? 400 : 100), 0)
     answer(batch, bytes > limit ? TOO_LARGE : NONE, offset)

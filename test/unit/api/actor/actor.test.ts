@@ -91,7 +91,14 @@ describe('an actor', () => {
   test('an actor answers quickly while another actor of the same program has thousands of waiting messages', async () => {
     const { troupe } = openWorld()
     let handled = 0
-    const flooded = defineActor('flooded', { state: () => undefined, handlers: { take: () => void handled++ } })
+    const flooded = defineActor('flooded', {
+      state: () => undefined,
+      handlers: {
+        take: () => {
+          handled++
+        },
+      },
+    })
     const watcher = defineActor('watcher', { state: () => undefined, handlers: { look: () => handled } })
     const [busy, other] = [await troupe.spawn(flooded), await troupe.spawn(watcher)]
     for (let message = 0; message < 5000; message++) busy.cast.take()

@@ -18,7 +18,13 @@ async function flooded() {
     defer: (task: () => void) => time.defer(task),
   }
   const program = createProgram({ clock, scheduler, random: new SeededRandom(1) })
-  const slow = defineActor('slow', { state: () => 0, handlers: {}, message: () => void work.handled++ })
+  const slow = defineActor('slow', {
+    state: () => 0,
+    handlers: {},
+    message: () => {
+      work.handled++
+    },
+  })
   const actor = await spawn(program, blueprintOf(program, slow), {}, undefined)
   const flood = (): void => {
     for (let sent = 0; sent < 5000; sent++) actor.send(sent)

@@ -150,7 +150,11 @@ describe('the end of a program', () => {
     })
     const parent = defineActor('parent', {
       state: () => 0,
-      handlers: { begin: async (self) => void (await self.spawn(child)) },
+      handlers: {
+        begin: async (self) => {
+          await self.spawn(child)
+        },
+      },
     })
     const one = await troupe.spawn(parent)
     await one.call.begin()

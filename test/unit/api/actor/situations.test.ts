@@ -112,7 +112,11 @@ describe('the start of an actor', () => {
     const helpers: ActorRef[] = []
     const parent = defineActor('parent', {
       state: async (_: undefined, self) => {
-        helpers.push(await self.spawn(async (own: ProcessSelf) => void (await own.receive())))
+        helpers.push(
+          await self.spawn(async (own: ProcessSelf) => {
+            await own.receive()
+          }),
+        )
       },
       handlers: {
         crash: () => {

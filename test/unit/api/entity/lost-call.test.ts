@@ -22,7 +22,10 @@ const counter = defineEntity('counter', {
 async function withCaller() {
   let first: PeerHandler | undefined
   const line = { isDeaf: false, delayed: undefined as (() => void)[] | undefined }
-  const hear = (event: () => void): void => void (line.delayed?.push(event) ?? event())
+  const hear = (event: () => void): void => {
+    if (line.delayed === undefined) event()
+    else line.delayed.push(event)
+  }
   const world = openWorld(({ peers }) => ({
     peers: {
       join: (name, info, handler) => {

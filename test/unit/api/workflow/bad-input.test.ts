@@ -257,9 +257,8 @@ test.each<[string, () => unknown, unknown]>([
   ],
 ])('a step that throws %s fails with what can be stored of it', async (_, make, expected) => {
   const throwing = defineWorkflow('w', (run) => run.step('a', () => Promise.reject(make()), { maxAttempts: 1 }))
-  expect(await Promise.allSettled([stage.result(await stage.run(throwing))])).toMatchObject([
-    { status: 'rejected', reason: expected },
-  ])
+  const started = await stage.run(throwing)
+  expect(await Promise.allSettled([stage.result(started)])).toMatchObject([{ status: 'rejected', reason: expected }])
 })
 
 test('names and values of exactly their limits pass through a child, a fresh history and a replay', {

@@ -107,7 +107,7 @@ test.for(Object.entries(FAULTS))(
   { tags: 'long' },
   async ([, fault]) => {
     let number = 0
-    for (let isReached = true; isReached; ) {
+    for (let isReached = true; isReached;) {
       const found = await disturbed(fault, ++number)
       isReached = found.isReached
       expect(found.outcome).toEqual({

@@ -125,7 +125,7 @@ test('lists select by workflow, state and time, and their pages yield each run o
     [],
   ])
   const paged: RunSummary[] = []
-  for (let known = -1; known < paged.length; ) {
+  for (let known = -1; known < paged.length;) {
     known = paged.length
     const after = paged.at(-1)
     paged.push(...(await all(troupe.workflows.list({ limit: 3, ...(after && { after }) }))))

@@ -76,7 +76,9 @@ test('a stored signal has not failed if its run is deleted while the caller read
     stage.beforeRead = (map) => {
       if (!map.includes('/page')) return
       stage.beforeRead = () => undefined
-      return run.kill().then(async () => void (await run.delete()))
+      return run.kill().then(async () => {
+        await run.delete()
+      })
     }
     return Promise.reject(lost())
   })

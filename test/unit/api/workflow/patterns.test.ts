@@ -100,7 +100,7 @@ test('a step whose heartbeat stops resumes at its checkpoint', async () => {
 test('a timer is changed by a signal', async () => {
   const alarm = defineWorkflow('alarm', async (run: WorkflowRun<{ move: number }>) => {
     const began = run.now()
-    for (let after: number | undefined = DAY; after !== undefined; )
+    for (let after: number | undefined = DAY; after !== undefined;)
       after = await run.signal('move', { timeout: Math.max(0, began + after - run.now()), otherwise: undefined })
     return run.now() - began
   })

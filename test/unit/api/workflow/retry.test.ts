@@ -513,7 +513,7 @@ test.each<[string, (failures: unknown[]) => unknown]>([
 ])('a retry repeats only the failed steps of a `Promise.allSettled` that ends with %s', async (_, errorOf) => {
   down = new Set('ac')
   const run = await failed(async (run) => {
-    const ends = await Promise.allSettled([...'abcd'].map((name) => step(run, name)))
+    const ends = await Promise.allSettled(['a', 'b', 'c', 'd'].map((name) => step(run, name)))
     const failures = ends.flatMap((end) => (end.status === 'rejected' ? end.reason : []))
     if (failures.length > 0) throw errorOf(failures)
   })

@@ -157,7 +157,7 @@ describe('a write that is sent again', () => {
       const counters = 8
       const rounds = 25
       const increment = async (): Promise<void> => {
-        for (let round = 0; round < rounds; ) {
+        for (let round = 0; round < rounds;) {
           const found = await maps.get('m', 'n', {})
           const count = found.value === undefined ? 0 : Number(new TextDecoder().decode(found.value))
           const ifRevision = found.value === undefined ? 0n : found.revision

@@ -97,7 +97,7 @@ export class VirtualTime implements Clock, Scheduler {
     }
     promise.then(settled, settled)
     await this.settle()
-    for (const end = this.#now + 60_000; !isSettled && this.#now < end; ) await this.advance(1)
+    for (const end = this.#now + 60_000; !isSettled && this.#now < end;) await this.advance(1)
     if (!isSettled) throw new Error('the promise is still pending after a virtual minute')
     return await promise
   }
@@ -157,14 +157,7 @@ export class DirectChannel implements Channel {
 
 /** The reaction of an engine to a request: execute and answer, one of the two, neither, or say something else. */
 export type Conduct =
-  | 'answer'
-  | 'execute-silently'
-  | 'ignore'
-  | 'not-leader'
-  | 'leader-lost'
-  | 'refuse'
-  | 'unsupported'
-  | 'moved'
+  'answer' | 'execute-silently' | 'ignore' | 'not-leader' | 'leader-lost' | 'refuse' | 'unsupported' | 'moved'
 
 /** The answer of a shard that has handed the key over to another one: the status, and the number 0. */
 const MOVED = Uint8Array.of(STATUS.moved, ...new Uint8Array(8))

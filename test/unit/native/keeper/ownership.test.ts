@@ -35,7 +35,7 @@ function strike(world: World): void {
   const chance = random.next()
   if (cluster === undefined || (chance < 0.5 && running.length < 3))
     for (let count = chance < 0.15 ? 2 : 1; count > 0; count--)
-      void new Cluster(world, random.next() < 0.3 ? 3_600_000 : EVERY_MS)
+      new Cluster(world, random.next() < 0.3 ? 3_600_000 : EVERY_MS)
   else if (chance > 0.85) cluster.computer.powerOff()
   else if (cluster.computer.isPaused) return
   else if (chance > 0.7) cluster.stop()
@@ -88,7 +88,9 @@ test('an owner that is paused at any moment of a backup deletes nothing after it
     const next = new Cluster(world, 3_600_000)
     await world.pass(2 * LEASE_MS)
     const removed: string[] = []
-    world.onChange = ({ type, name, by }) => void (type === 'remove' && by === first && removed.push(name))
+    world.onChange = ({ type, name, by }) => {
+      if (type === 'remove' && by === first) removed.push(name)
+    }
     first.computer.resume()
     await world.pass(LEASE_MS)
     expect([next.isServing, removed], `paused after ${delay} ms`).toEqual([true, []])

@@ -71,7 +71,10 @@ export class BucketScene {
     const exchange = { kind, request, response, execute }
     const fault = this.fault(kind, this.count(kind))
     this.seen.push(exchange)
-    if (fault !== false) return void (await fault(exchange))
+    if (fault !== false) {
+      await fault(exchange)
+      return
+    }
     const [status, body] = await execute()
     response.writeHead(status, { etag: '"tag"' }).end(body)
   }

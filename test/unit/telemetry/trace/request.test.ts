@@ -23,7 +23,9 @@ test('in the slowest traces of requests through a queue, a retry, an actor and a
   const computer = cluster.computerOf(driver)
   const tracing = { service: 'shop', scopes: TRACE_SCOPES }
   const troupe = createTroupe({ driver, clock: computer, scheduler: computer, random: cluster.random.fork(), tracing })
-  const add = async (_self: unknown, order: number): Promise<void> => void (await troupe.map(carts).set(`${order}`, 1))
+  const add = async (_self: unknown, order: number): Promise<void> => {
+    await troupe.map(carts).set(`${order}`, 1)
+  }
   const cart = await settled(troupe.spawn(defineActor('cart', { state: () => 0, handlers: { add } })))
   troupe.queue(orders).work(async ({ value, attempt }) => {
     if (attempt === 1 && value % 50 === 0) throw new Error('try again')

@@ -20,7 +20,7 @@ export function newEvictor(machines: () => readonly Pick<GroupMachine, 'evict'>[
   const move = (bytes: number, withKeys: boolean): number => {
     const all = machines()
     let total = 0
-    for (let idle = 0; total < bytes && idle < all.length; ) {
+    for (let idle = 0; total < bytes && idle < all.length;) {
       const moved = all[cursor++ % all.length]?.evict(Math.min(bytes - total, QUANTUM_BYTES), withKeys) ?? 0
       total += moved
       idle = moved === 0 ? idle + 1 : 0

@@ -243,7 +243,7 @@ export class ClusterRecovery {
   /** Joins the pages of an answer. Returns undefined if the node has none now. */
   async #read(node: string, first: RecoveryStep): Promise<unknown> {
     let text = ''
-    for (let step = first; ; ) {
+    for (let step = first; ;) {
       const page = (await this.#ask(node, step, EXAMINE_MS)) as Page | false | undefined
       if (!page) return undefined
       text += page.text

@@ -101,7 +101,7 @@ export function* scan(copy: GroupCopy, visit: (command: LoggedCommand) => void):
 
 function commandsOf(batch: Uint8Array): readonly Command[] {
   const commands: Command[] = []
-  for (const each = new BatchReader(batch); each.next(); ) {
+  for (const each = new BatchReader(batch); each.next();) {
     const { at } = each.reader
     commands.push({ kind: batch[at] ?? 0, body: new ByteReader(batch.subarray(at + COMMAND_HEAD_BYTES, each.end)) })
   }
@@ -117,7 +117,7 @@ function* batchesOf(
   after: LogIndex,
 ): Generator<{ shard: number; batch: Uint8Array; index: LogIndex }> {
   const [first = 0] = copy.shards
-  for (let from = after + 1; from <= copy.end; ) {
+  for (let from = after + 1; from <= copy.end;) {
     const entries = copy.entries({ from, until: copy.end + 1, bytes: READ_BYTES })
     from += entries.length
     // The log may reuse its buffers before the next step.

@@ -29,7 +29,7 @@ function segmentCorrections(disk: Disk, segment: number): readonly Correction[] 
       found.push({ file, offset, bytes: Uint8Array.of(bytes[offset] ?? 0), group: group as GroupId | undefined })
   }
   const correctRecords = (from: number, end: number): void => {
-    for (let at = from; at < end; ) {
+    for (let at = from; at < end;) {
       const payload = at + RECORD_HEAD
       const flipped = correctBit(bytes, { checksumAt: at, from: at + 4, until: payload, seed: segment })
       const head = readHead(bytes, at, end, segment)

@@ -216,7 +216,7 @@ class Walk {
   /** Reads one segment. Returns false when the log ends in it. */
   #read(segment: SegmentBytes, next: BatchHeader | undefined, visitor: Visitor): boolean {
     const until = next?.segmentFirst ?? Number.POSITIVE_INFINITY
-    for (let at = 0; this.sequence + 1 < until; ) {
+    for (let at = 0; this.sequence + 1 < until;) {
       const missed = this.sequence + 1
       this.end = { file: segment.name, offset: at }
       const whole = readBatch(segment, at)

@@ -57,7 +57,7 @@ export function readBatch(segment: SegmentBytes, at: number, isTolerant = false)
   const records: ScannedRecord[] = []
   const view = viewOf(segment.bytes)
   let digest = 0
-  for (let next = at + BATCH_HEADER; next < end; ) {
+  for (let next = at + BATCH_HEADER; next < end;) {
     const head = readHead(segment.bytes, next, end, segment.number)
     if (head === undefined) return
     const isDamaged = !hasPayload(segment.bytes, next, head)

@@ -81,7 +81,7 @@ export class WholeSnapshot {
 
   /** Fills a buffer with the bytes from an offset on. */
   read(offset: number, into: Uint8Array): Uint8Array {
-    for (let at = 0; at < into.length; ) at += this.#readPart(offset + at, into.subarray(at))
+    for (let at = 0; at < into.length;) at += this.#readPart(offset + at, into.subarray(at))
     return into
   }
 

@@ -146,7 +146,7 @@ export class FileWriter {
   }
 
   #write(chunk: Uint8Array): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const part = chunk.subarray(at, at + BLOCK_BYTES - this.#filled)
       this.#block.set(part, 4 + this.#filled)
       this.#filled += part.length
@@ -233,7 +233,7 @@ class SnapshotBody {
 
   /** Fills a buffer with the bytes from an offset on. Throws `DATA_DAMAGED`. */
   read(offset: number, into: Uint8Array): Uint8Array {
-    for (let at = 0; at < into.length; ) {
+    for (let at = 0; at < into.length;) {
       const within = (offset + at) % BLOCK_BYTES
       const part = this.#block(Math.floor((offset + at) / BLOCK_BYTES)).subarray(within, within + into.length - at)
       assert(part.length > 0, 'a snapshot has as many blocks as its file size says')

@@ -46,7 +46,7 @@ export class ListedBlocks implements ColdStore {
   }
 
   load(block: BlockId, shape: BlockShape, into: Uint8Array): void {
-    for (let at = 0; at < into.length; ) {
+    for (let at = 0; at < into.length;) {
       const part = this.get(block, at / shape.slotBytes, shape)
       into.set(part, at)
       at += part.length

@@ -674,7 +674,9 @@ export class KeyValue {
       return id
     }
     const read = (): Uint8Array | undefined => table?.valueOf(record)
-    const skip = (): void => void (isTrial || this.revise(time))
+    const skip = (): void => {
+      if (!isTrial) this.revise(time)
+    }
     const revision = table?.revisionOf(record) ?? 0
     return {
       revision,

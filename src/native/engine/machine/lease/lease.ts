@@ -235,8 +235,12 @@ export class LeaseTable implements Table, LeaseView {
         this.#known(id).leftMs = leftMs
       },
       ephemeral: (id) => void this.ephemeral.add(this.#known(id).id),
-      attached: (lease, key) => void (isKept(key.map) && this.#attachTo(this.#known(lease), key)),
-      followUp: (number, followUp) => void (isKept(followUp.map) && this.followUps.set(number, followUp)),
+      attached: (lease, key) => {
+        if (isKept(key.map)) this.#attachTo(this.#known(lease), key)
+      },
+      followUp: (number, followUp) => {
+        if (isKept(followUp.map)) this.followUps.set(number, followUp)
+      },
       lock: (lock) => this.#loadLock({ ...lock, shutUntil: lock.shutUntil && lock.shutUntil + age }),
       claim: (name, claim, held) => this.#loadClaim(name, claim, held),
       fence: (name, token, touched) => this.#fences.load(name, token, touched + age),

@@ -309,7 +309,7 @@ export class ConsumerGroups {
    */
   #groupsOf(topic: string): readonly ConsumerGroup[] {
     const found: ConsumerGroup[] = []
-    for (let after = `${topic}/`; ; ) {
+    for (let after = `${topic}/`; ;) {
       const [key] = this.keys.after(after, 1)
       if (key?.startsWith(`${topic}/`) !== true) return found
       after = key

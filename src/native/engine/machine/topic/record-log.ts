@@ -336,9 +336,9 @@ interface FrozenSegment {
 function* chunksOf({ segment, start, length, written }: FrozenSegment): Generator<Uint8Array> {
   const bytes = segment.peek()
   const view = viewOf(bytes)
-  for (let from = start; from < length; ) {
+  for (let from = start; from < length;) {
     let end = endOf(view, from)
-    for (let next = end; next <= length && next - from <= CHUNK_BYTES; ) {
+    for (let next = end; next <= length && next - from <= CHUNK_BYTES;) {
       end = next
       next = end < length ? endOf(view, end) : Number.POSITIVE_INFINITY
     }

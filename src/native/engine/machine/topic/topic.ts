@@ -587,7 +587,7 @@ function answerPage(reader: ByteReader, reply: ByteWriter, names: SortedNames, l
   const limit = Math.max(1, Math.min(reader.u32(), MOST_PAGE_ENTRIES))
   if (reader.remaining > 0) return false
   const following: string[] = []
-  for (let last: string | undefined = after; last !== undefined && following.length <= limit; ) {
+  for (let last: string | undefined = after; last !== undefined && following.length <= limit;) {
     const some = names.after(last, limit + 1)
     following.push(...some.filter((name) => listing.isListed(name)))
     last = some.at(-1)

@@ -448,7 +448,7 @@ export class Exchange {
 
 function changesIn(bytes: Uint8Array): readonly Change[] {
   const changes: Change[] = []
-  for (const reader = new ByteReader(bytes); reader.remaining > 0; ) changes.push(readChange(reader))
+  for (const reader = new ByteReader(bytes); reader.remaining > 0;) changes.push(readChange(reader))
   return changes
 }
 

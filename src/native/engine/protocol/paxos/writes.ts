@@ -291,8 +291,7 @@ function copyOf(state: RegisterState): RegisterState {
 }
 
 type Unnumbered =
-  | Omit<Extract<PaxosMessage, { type: 'prepare' }>, 'id'>
-  | Omit<Extract<PaxosMessage, { type: 'accept' }>, 'id'>
+  Omit<Extract<PaxosMessage, { type: 'prepare' }>, 'id'> | Omit<Extract<PaxosMessage, { type: 'accept' }>, 'id'>
 
 type Results = ReadonlyMap<RegisterRequest, Result>
 

@@ -82,7 +82,7 @@ async function fileTarget(file: FileHandle, place: Place): Promise<BackupTarget>
   const encoder = new BackupEncoder(known.checksum)
   let bytes = known.end
   const put = async (part: Uint8Array): Promise<void> => {
-    for (let at = 0; at < part.length; ) at += (await file.write(part, at, part.length - at, bytes + at)).bytesWritten
+    for (let at = 0; at < part.length;) at += (await file.write(part, at, part.length - at, bytes + at)).bytesWritten
     bytes += part.length
   }
   await attempt(path, () => file.truncate(bytes))
@@ -162,7 +162,7 @@ function positionAfter(before: BackupPosition | undefined, block: BackupBlock): 
 
 /** Reads a file from its beginning. */
 export async function* readChunks(file: FileHandle): AsyncGenerator<Uint8Array> {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const buffer = new Uint8Array(CHUNK_BYTES)
     const { bytesRead } = await file.read(buffer, 0, CHUNK_BYTES, at)
     if (bytesRead === 0) return

@@ -141,7 +141,7 @@ const exportTopic: Command = {
     const partitions = await topic.partitions(callOptions(line))
     async function* records(): AsyncGenerator<Found> {
       for (const { partition, first, end } of partitions) {
-        for (let from = first; from < end; ) {
+        for (let from = first; from < end;) {
           const page = await topic.peek({ ...callOptions(line), partition, from, limit: PAGE })
           for (const record of page.filter(({ offset }) => offset < end)) {
             const { key, headers, offset } = record

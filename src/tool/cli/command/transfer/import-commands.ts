@@ -5,6 +5,7 @@ import type { SendOptions } from '../../../../api/message/queue.ts'
 import { defined } from '../../../../base/argument.ts'
 import { MAX_ATTEMPTS_HEADER, RETRY_HEADER } from '../../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { asStored } from '../../../../base/value/codec.ts'
 import { maxAttemptsOf, readBackoff } from '../../../../contract/convention/attempts.ts'
 import { queueNamed, topicNamed } from '../../../operation/dataset.ts'
 import { isPartOfRuns } from '../../../server/workflow/data.ts'
@@ -62,7 +63,8 @@ clock of this machine, the line is left out. Other keys never expire, also in a 
       return ({ value, others, expiresAt, options }) => {
         const ttl = expiresAt === undefined ? never : expiresAt - Date.now()
         if (ttl !== undefined && ttl < 1) return undefined
-        return map.set(options.key ?? '', value, { ...callOptions(line), ...defined({ others, ttl }) })
+        const more = defined({ others: others?.map(asStored), ttl })
+        return map.set(options.key ?? '', asStored(value), { ...callOptions(line), ...more })
       }
     })
   },
@@ -88,7 +90,8 @@ twice sends its messages twice.`,
   run: (line, terminal) =>
     importLines(line, terminal, ['value', 'key', 'headers', 'priority', 'at'], async (client) => {
       const queue = client.queue(queueNamed(line.parameter(0)))
-      return ({ value, options }) => queue.send(value, { ...callOptions(line), ...options, ...attemptsOf(options) })
+      return ({ value, options }) =>
+        queue.send(asStored(value), { ...callOptions(line), ...options, ...attemptsOf(options) })
     }),
 }
 
@@ -113,7 +116,7 @@ new one has 8 partitions and no retention.`,
       let topic: ReturnType<typeof open> | undefined
       return async ({ value, options }) => {
         topic ??= open()
-        return (await topic).publish(value, { ...callOptions(line), ...options })
+        return (await topic).publish(asStored(value), { ...callOptions(line), ...options })
       }
     }),
 }
@@ -201,7 +204,7 @@ async function writeAll(
   write: (record: RecordLine) => Promise<unknown>,
 ): Promise<void> {
   const sent: true[] = []
-  for (let from = 0; from < records.length; ) {
+  for (let from = 0; from < records.length;) {
     const large = records.slice(from, from + AT_ONCE).findIndex(({ isLarge }) => isLarge)
     const until = Math.min(records.length, from + (large < 0 ? AT_ONCE : large + 1))
     const results = await Promise.allSettled(records.slice(from, until).map(write))

@@ -17,7 +17,7 @@ export async function* timedScan(
   options: CallOptions & { readonly prefix?: string },
 ): AsyncGenerator<readonly [entry: KindEntry, expiresAt: WallMillis | undefined]> {
   const { prefix = '', ...call } = options
-  for (let entries: AsyncIterable<KindEntry> | undefined = map.scan(options); entries; ) {
+  for (let entries: AsyncIterable<KindEntry> | undefined = map.scan(options); entries;) {
     const scan: AsyncIterable<KindEntry> = entries
     entries = undefined
     let begun: WallMillis | undefined

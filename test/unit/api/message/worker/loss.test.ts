@@ -340,7 +340,13 @@ describe('a burst that brings more messages than the credit', () => {
     const { queue, time } = flooded()
     await queue.sendAll(numbers(5))
     let running = 0
-    queue.work(() => new Promise(() => void running++), { concurrency: 2 })
+    queue.work(
+      () =>
+        new Promise(() => {
+          running++
+        }),
+      { concurrency: 2 },
+    )
     await pass(time, 500)
     expect(running).toBe(2)
     expect(await queue.stats()).toMatchObject({ leased: 2, waiting: 3 })

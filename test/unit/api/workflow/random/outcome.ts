@@ -30,7 +30,7 @@ export async function disagreement(program: Program, compare: Comparison): Promi
 
 async function shrink(program: Program, differs: (program: Program) => Promise<boolean>): Promise<Program> {
   let smallest = program
-  for (let before: Program | undefined; before !== smallest; ) {
+  for (let before: Program | undefined; before !== smallest;) {
     before = smallest
     let candidates = smallerPrograms(smallest)
     for (let at = 0; at < candidates.length; at++) {

@@ -24,7 +24,7 @@ async function framesOf(bursts: readonly number[], isInProcess = true, asked: As
   let receive: (frame: Uint8Array) => void = IGNORED
   const send = (frame: Uint8Array): boolean => {
     const ids: number[] = []
-    for (const reader = new ByteReader(frame, 1); reader.remaining > 0; ) {
+    for (const reader = new ByteReader(frame, 1); reader.remaining > 0;) {
       const { id, operation } = readRequest(reader)
       if (operation === OPERATION.query) ids.push(id)
     }

@@ -194,7 +194,9 @@ describe('maps that are sharded by the directory of tenants', () => {
       const [map, key] = [drawn(MAPS), `${drawn(TENANTS)}/${random.below(5)}`]
       const [from, until, reverse, limit] = [drawn(bounds), drawn(bounds), random.next() < 0.5, 1 + random.below(20)]
       return drawn([
-        async ({ maps }) => void (await maps.set(map, key, bytes(`${from} ${limit}`), {})),
+        async ({ maps }) => {
+          await maps.set(map, key, bytes(`${from} ${limit}`), {})
+        },
         async ({ maps }) => (await maps.delete(map, key, {})).existed,
         async ({ maps }) => textOf((await maps.get(map, key, {})).value),
         async ({ maps }) => {

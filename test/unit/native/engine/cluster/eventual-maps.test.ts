@@ -40,7 +40,9 @@ class Node {
       isFounder: () => true,
       isAlive: () => true,
       memoryRefusal: () => (this.isFull ? NODE_OUT_OF_MEMORY : undefined),
-      schedule: () => void (this.isBusy || this.#maps.flush()),
+      schedule: () => {
+        if (!this.isBusy) this.#maps.flush()
+      },
       guard: (task) => task(),
     })
   }

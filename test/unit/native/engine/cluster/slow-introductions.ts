@@ -33,7 +33,9 @@ export class SlowIntroductions {
         const delayMs = frame[0] === FRAME.introduction ? (this.#delays?.of(node) ?? 0) : 0
         if (this.#delays === undefined || delayMs === 0) return simulated.send(to, frame)
         const [connection, { queue }] = [connections.get(to), this.#delays.cluster]
-        queue.at(queue.now() + delayMs, () => void (connection === connections.get(to) && simulated.send(to, frame)))
+        queue.at(queue.now() + delayMs, () => {
+          if (connection === connections.get(to)) simulated.send(to, frame)
+        })
         return true
       },
     }

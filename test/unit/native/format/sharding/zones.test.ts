@@ -33,7 +33,7 @@ test('the replicas of each group are spread as evenly as the zones allow', { tag
     const placed = place(groupsOf(8), layout.nodes, { count, zones: layout.zones })
     return placed.every(({ replicas }) => new Set(replicas).size === count && isEven(replicas, layout))
   })
-  await fc.assert(property, RUNS)
+  await expect(fc.assert(property, RUNS)).resolves.toBeUndefined()
 })
 
 test('a node that joins a zone takes replicas, and no replica moves between other nodes', {
@@ -45,7 +45,7 @@ test('a node that joins a zone takes replicas, and no replica moves between othe
       replicas.every((node) => node === nodes[0] || before[at]?.replicas.includes(node)),
     )
   })
-  await fc.assert(property, RUNS)
+  await expect(fc.assert(property, RUNS)).resolves.toBeUndefined()
 })
 
 test('a group goes to nodes that are fit before it goes to another zone', { tags: 'long' }, async () => {
@@ -57,7 +57,7 @@ test('a group goes to nodes that are fit before it goes to another zone', { tags
         : new Set(replicas).size === 3 && fit.every((node) => replicas.includes(node)),
     )
   })
-  await fc.assert(property, RUNS)
+  await expect(fc.assert(property, RUNS)).resolves.toBeUndefined()
 })
 
 test('the home of a tenant leads its shard, and the other replicas are in the other zones', () => {
@@ -107,7 +107,7 @@ test('the chosen voters survive the loss of any of three or more zones, and stay
       again.every((node) => voters.includes(node))
     )
   })
-  await fc.assert(property)
+  await expect(fc.assert(property)).resolves.toBeUndefined()
 })
 
 test('a later shard map still says where its groups began, by the zones that the founders had', () => {

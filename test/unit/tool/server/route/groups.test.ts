@@ -146,7 +146,7 @@ test.each(['n1', 'n2'])(
     }
     const seen = new Set<unknown>()
     const read = async (): Promise<void> => {
-      for (let last = {}; seen.size < 40; ) {
+      for (let last = {}; seen.size < 40;) {
         const { member, receipt, records = [] } = await post('receive', { wait: '500', lease: '5000', ...last })
         if (member !== undefined) last = { member }
         for (const { value } of records) seen.add(value)

@@ -296,7 +296,7 @@ describe('lists', () => {
     await start('bundle', 'c')
     const paged = async (...grants: string[]): Promise<string[]> => {
       const ids: string[] = []
-      for (let after: string | undefined = ''; after !== undefined; ) {
+      for (let after: string | undefined = ''; after !== undefined;) {
         const query = new URLSearchParams({ limit: '1', ...(after && { after }) })
         const page = (await ask(`GET /api/runs?${query}`, granted(...grants))).body as RunsAnswer
         ids.push(...page.items.map(({ id }) => id))

@@ -59,7 +59,7 @@ export class OwnRequests {
   sendHandoverNote(node: NodeId, shard: number, bytes: Uint8Array): void {
     this.#unreadNotes++
     this.#noteSentAt = this.#context.ports.clock.now()
-    this.send(node, { operation: OPERATION.handoverNote, shard, bytes }, { reply: () => void this.#unreadNotes-- })
+    this.send(node, { operation: OPERATION.handoverNote, shard, bytes }, { reply: () => this.#unreadNotes-- })
   }
 
   /** Whether a stop could still cost a handover note: a peer that writes to a closed connection loses its unread data. */

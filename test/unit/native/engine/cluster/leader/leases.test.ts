@@ -53,7 +53,7 @@ class Shift {
 
   /** Lets time pass, and keeps only one of the leases alive. */
   pass(ms: number): void {
-    for (const until = this.queue.now() + ms; this.queue.now() < until; ) {
+    for (const until = this.queue.now() + ms; this.queue.now() < until;) {
       const step = Math.min(until, this.queue.now() + TTL_MS / 3)
       this.queue.at(step, () => {})
       while (this.queue.step(step)) {}

@@ -61,7 +61,7 @@ describe('a move of replicas between zones', () => {
       }
       return isSettled(present, wanted)
     })
-    await fc.assert(property, { numRuns: 2000 })
+    await expect(fc.assert(property, { numRuns: 2000 })).resolves.toBeUndefined()
   })
 })
 

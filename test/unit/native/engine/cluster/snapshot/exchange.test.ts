@@ -332,7 +332,7 @@ test('a snapshot with large payloads is restored with the same state and payload
   const wholes: Buffer[] = []
   for (const step of [1, 7, 100, 1_000_000]) {
     const parts: Uint8Array[] = []
-    for (let at = 0; at < snapshot.bytes; ) {
+    for (let at = 0; at < snapshot.bytes;) {
       const part = snapshot.read(at, step)
       parts.push(part.slice())
       expect(part.length).toBeGreaterThan(0)

@@ -36,7 +36,7 @@ test('a node reads its log and snapshots once a day, at most 1 MiB a second, and
   })
   const groups = [1, 2, 3].map(group)
   const pass = (ms: number): void => {
-    for (const end = time.now() + ms; time.now() < end; ) {
+    for (const end = time.now() + ms; time.now() < end;) {
       const before = read
       scrubber.review(groups)
       const next = time.now() + 1000

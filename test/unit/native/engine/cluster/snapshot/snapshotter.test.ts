@@ -134,7 +134,7 @@ test('a large group takes a snapshot on an idle node once its log has a quarter 
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
   /** Overwrites keys until the group has just taken a snapshot, and returns the bytes of all snapshots so far. */
   const untilSnapshot = async (): Promise<number> => {
-    for (const before = snapshots.bytes; snapshots.bytes === before; ) await fill(cluster, 50, (at) => `key ${at}`, 0)
+    for (const before = snapshots.bytes; snapshots.bytes === before;) await fill(cluster, 50, (at) => `key ${at}`, 0)
     await cluster.run(20_000)
     return snapshots.bytes
   }

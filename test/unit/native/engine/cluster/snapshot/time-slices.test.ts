@@ -29,7 +29,7 @@ function durationWith(loggedPerMs: number, burstBytes = 0, bytesOfLogged = 1): n
   let [bytes, endedAt] = [0, 0]
   const slice = (): void => {
     const logged = loggedPerMs * (1 + time.now()) + (time.now() > 100 ? burstBytes : 0)
-    for (slices.begin(bytes, logged); slices.goesOn(bytes); ) bytes += CHUNK_BYTES
+    for (slices.begin(bytes, logged); slices.goesOn(bytes);) bytes += CHUNK_BYTES
     endedAt = time.now()
     if (bytes < 100e6) slices.plan(bytes, slice)
   }

@@ -155,7 +155,7 @@ class Twins {
   #load(image: Uint8Array, blocks: readonly BlockId[]): void {
     const restoration = this.group.beginRestore(this.cold.adopter(blocks))
     const buffer = new Uint8Array(20_000)
-    for (let at = 0; at < image.length; ) {
+    for (let at = 0; at < image.length;) {
       const chunk = image.subarray(at, at + 1 + this.#random.below(buffer.length))
       buffer.set(chunk)
       restoration.push(buffer.subarray(0, chunk.length))

@@ -152,14 +152,20 @@ describe('a move whose copy is wrong', () => {
   test('a shard deletes a large old copy in portions, so that it goes on answering', { tags: 'long' }, () => {
     const [source, target] = [opened(), new Shard(LIMITS)]
     apply(source, SECOND, ...Array.from({ length: 3000 }, (_, at) => setting(`k${at}`, 1)))
-    move(source, target, { tamper: (bytes, step) => void (step === 2 && bytes.fill(9, -1)) })
+    move(source, target, {
+      tamper: (bytes, step) => {
+        if (step === 2) bytes.fill(9, -1)
+      },
+    })
     const receive = (attempt: number) => apply(target, SECOND, receiveCommand({ handover: 1, attempt }, TAIL))[0]
     expect([receive(2)?.revision, receive(3)?.revision, target.view.intervals.bytes]).toEqual([1, 0, 0])
   })
 
   test('the new shard does not open if one byte of a key or value was damaged on its way', () => {
     const target = new Shard(LIMITS)
-    const tamper = (bytes: Uint8Array, step: number): void => void (step === 0 && bytes.fill(9, -1))
+    const tamper = (bytes: Uint8Array, step: number): void => {
+      if (step === 0) bytes.fill(9, -1)
+    }
     expect(move(opened(), target, { tamper })).toEqual(['conflict', 'conflict', 'conflict'])
     expect(target.view.intervals.owned).toEqual([])
   })
@@ -168,7 +174,9 @@ describe('a move whose copy is wrong', () => {
     const left = opened()
     const right = divide(left, SECOND, SECOND)
     const clear = command(COMMAND.clear, (writer) => writer.text('m'))
-    const tamper = (_: Uint8Array, step: number): void => void (step === 1 && apply(left, SECOND, clear))
+    const tamper = (_: Uint8Array, step: number): void => {
+      if (step === 1) apply(left, SECOND, clear)
+    }
     expect(move(right, left, { number: 2, tamper })).toEqual(['ok', 'ok', 'conflict'])
     expect(left.view.intervals.owns(TAIL)).toBe(false)
   })

@@ -115,7 +115,7 @@ export const publish = (table: Table, time: number, payload: Uint8Array, key = '
 /** Reads all records from an offset on, with as many fetches as necessary. */
 export function readAll(table: Table, offset = 0, limitBytes = 1000): TopicRecord[] {
   const records: TopicRecord[] = []
-  for (let from = offset; ; ) {
+  for (let from = offset; ;) {
     const reply = ask(table, TOPIC_QUERY.fetch, (writer) =>
       encodeFetch(writer, { topic: 't', partition: 0, offset: from, limitBytes }),
     )

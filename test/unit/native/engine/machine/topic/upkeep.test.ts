@@ -89,7 +89,7 @@ class World {
   }
 
   pass(micros: number): void {
-    for (const end = this.#time + micros; this.#time < end; ) {
+    for (const end = this.#time + micros; this.#time < end;) {
       this.#time = Math.min(end, this.#time + HOUR)
       this.shard.apply(new BatchWriter().finish(this.#time, this.level), () => {})
     }

@@ -94,7 +94,9 @@ test('`troupe leave` counts the moves that have left the plan, and says when the
     { isPaused: true, moves: [move(1)], finished: [] },
   ]
   const shown = new Promise<void>((resolve) => {
-    terminal.printProgress = (line) => void (terminal.progress.push(line) === 2 && resolve())
+    terminal.printProgress = (line) => {
+      if (terminal.progress.push(line) === 2) resolve()
+    }
   })
   terminal.replaced = {
     removeNode: () => shown,

@@ -26,7 +26,7 @@ class Comparison {
   }
 
   run(ms: number, rate: number): void {
-    for (const end = this.now + ms; this.now < end; ) this.read(rate)
+    for (const end = this.now + ms; this.now < end;) this.read(rate)
   }
 
   get agrees(): boolean {

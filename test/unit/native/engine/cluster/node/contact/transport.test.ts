@@ -34,7 +34,9 @@ class End {
       ports,
       settings: { windowBytes: WINDOW_BYTES, timing: DEFAULT_TIMING },
       parts: [],
-      dispatch: () => void this.handled++,
+      dispatch: () => {
+        this.handled++
+      },
     }
     this.transport = new Transport(context as unknown as NodeContext)
     this.transport.opened(PEER, 1)
