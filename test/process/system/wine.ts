@@ -25,7 +25,7 @@ export async function runUnderWine(words: readonly string[]): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-wine-'))
   writeFileSync(join(folder, 'input'), '')
   linkRandomLibrary(folder)
-  const wine = new OsProcess('unshare', [...ISOLATED, 'sh', '-c', SCRIPT, 'sh', NODE, ...words], {
+  const wine = new OsProcess('unshare', [...ISOLATED, 'sh', '-c', SCRIPT, 'sh', copyNode(folder), ...words], {
     TMPDIR: folder,
     WINEPREFIX: join(folder, 'prefix'),
     WINEDEBUG: '-all',
@@ -43,6 +43,17 @@ export async function runUnderWine(words: readonly string[]): Promise<string> {
   })
   await wine.ended
   return readFileSync(join(folder, 'output'), 'utf8')
+}
+
+/**
+ * V8 reserves memory with `VirtualAlloc2` if Windows has that function, and Wine 8 has only a part of it. This copy of Node
+ * asks for another name, and so takes V8's way for earlier versions of Windows 10.
+ */
+function copyNode(folder: string): string {
+  const [program, copy] = [readFileSync(NODE), join(folder, 'node.exe')]
+  program.write('VirtualAlloc_', program.indexOf('VirtualAlloc2\0'))
+  writeFileSync(copy, program, { mode: 0o755 })
+  return copy
 }
 
 /** Vitest needs rolldown, which takes random bytes from a library that Wine 8 lacks. An older function does the same. */
