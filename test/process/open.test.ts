@@ -231,7 +231,8 @@ const breakLog = (into = 'process.execPath', flags = 'r'): string => `
       continue
     }
     closeSync(descriptor)
-    openSync(${into}, '${flags}')
+    // A file gets the lowest free descriptor, so those below this one are filled first.
+    while (openSync(${into}, '${flags}') < descriptor);
   }`
 
 describe('a failed disk', () => {

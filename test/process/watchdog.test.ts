@@ -53,8 +53,10 @@ const afterwards = () => block(400)
 afterwards()
 
 function block(ms) {
-  const end = performance.now() + ms
-  while (performance.now() < end);
+  // Count processor time, because a thread that only waits for a processor causes no warning.
+  const ranMs = () => (process.threadCpuUsage().user + process.threadCpuUsage().system) / 1000
+  const end = ranMs() + ms
+  while (ranMs() < end);
 }
 `
 
