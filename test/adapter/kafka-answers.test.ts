@@ -125,15 +125,18 @@ test.each([
   await expect(driver.topicAdmin.topics(LONG_TIMEOUT)).rejects.toMatchObject({ code: 'UNSUPPORTED', message })
 })
 
+const NO_BROKER = 'does not speak the protocol of Kafka'
+
 test.each([
-  ['a web server', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n')],
-  ['a server that sends a message without an id', Buffer.from([0, 0, 0, 1, 0])],
-])('the Kafka driver says that %s is no broker', async (_, answer) => {
+  ['a web server', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), NO_BROKER],
+  ['a server that sends a message without an id', Buffer.from([0, 0, 0, 1, 0]), NO_BROKER],
+  ['a broker that sends an alert of TLS', Buffer.from('15030300020250', 'hex'), 'requires TLS'],
+])('the Kafka driver says why it cannot talk to %s', async (_, answer, reason) => {
   const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.write(answer)))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void server.close())
   const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
   const access = { clientId: 'test', tls: undefined, login: undefined }
   const opening = KafkaConnection.open(address, access, new AbortController().signal)
-  await expect(opening).rejects.toThrow('does not speak the protocol of Kafka')
+  await expect(opening).rejects.toThrow(reason)
 })

@@ -25,6 +25,10 @@ test("`troupe/kafka` has Kafka's client, `troupe` loads none of it, and no type 
   expect(types.filter((file) => read(`types/${file}`).includes('@platformatic'))).toEqual([])
 })
 
+test("the bundle has the requests of Kafka's client, and not the loader that reads them from the client's files", () => {
+  expect([...loadedWith('kafka.cjs')].filter((file) => read(file).includes('PLT_KFK_DEP_APIS'))).toEqual([])
+})
+
 test.each(['kafka.mjs', 'kafka.cjs'])(
   '%s loads without WebAssembly, and imports no package for Kafka',
   { tags: 'long' },
@@ -32,7 +36,7 @@ test.each(['kafka.mjs', 'kafka.cjs'])(
     const program = `import(${JSON.stringify(join(root, 'bundle', file))}).then(({ kafka }) => console.log(typeof kafka))`
     expect(spawnSync(process.execPath, ['--jitless', '-e', program], { encoding: 'utf8' }).stdout).toBe('function\n')
     const texts = [...loadedWith(file)].map(read).join('\n')
-    expect(texts.match(/(from |require\()"(?!\.|node:|url"|@opentelemetry).*?"/g)).toBeNull()
+    expect(texts.match(/(from |require\()"(?!\.|node:|url"|buffer"|@opentelemetry).*?"/g)).toBeNull()
   },
 )
 

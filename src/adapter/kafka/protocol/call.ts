@@ -81,7 +81,7 @@ function responseIn(error: Error): unknown {
   throw error
 }
 
-/** Defines a version of a request that the client lacks. It must be one without tagged fields. */
+/** Defines a request that the driver writes or reads itself. Its version must have no tagged fields. */
 export function plainRequest<Given extends unknown[], Response>(
   { key, version }: Format,
   write: (...given: Given) => Writer,

@@ -26,7 +26,7 @@ export function decompress(codec: number, bytes: Buffer): Buffer {
   throw malformed(`a record batch has the unknown compression ${codec}`)
 }
 
-/** Decompresses Snappy, with or without the frame that Java programs write. The client reads only single blocks. */
+/** Decompresses Snappy, with or without the frame that Java programs write. The client limits no size. */
 function decompressSnappy(bytes: Buffer): Buffer {
   const isFramed = bytes.subarray(0, JAVA_FRAME.length).equals(JAVA_FRAME)
   const blocks = isFramed ? [] : [bytes]
@@ -36,7 +36,7 @@ function decompressSnappy(bytes: Buffer): Buffer {
   const size = blocks.reduce((sum, block) => sum + (Reader.from(block).readUnsignedVarInt() >>> 0), 0)
   checkSize(size)
   if (size > SNAPPY_RATIO * bytes.length) throw malformed(`${bytes.length} bytes of Snappy cannot hold ${size}`)
-  return Buffer.concat(blocks.map((block) => compressionsAlgorithms.snappy.decompressSync(block)))
+  return compressionsAlgorithms.snappy.decompressSync(bytes)
 }
 
 /** An LZ4 frame need not name its size, so the check follows the decompression. */

@@ -4,7 +4,7 @@ import { isIP } from 'node:net'
 import { performance } from 'node:perf_hooks'
 import { clearTimeout, setTimeout } from 'node:timers'
 import type { ConnectionOptions } from 'node:tls'
-import { Connection, NetworkError, TimeoutError } from '@platformatic/kafka'
+import { Connection, NetworkError, TimeoutError, UserError } from '@platformatic/kafka'
 import type { Millis } from '../../../base/time.ts'
 import type { Call, Reply } from './call.ts'
 import { logIn } from './login.ts'
@@ -144,6 +144,9 @@ export class KafkaConnection {
       fail: (error) => {
         if (error instanceof NetworkError || error instanceof TimeoutError)
           this.#fail('the connection to the broker was lost', error)
+        // The client says so if the first answer is an alert of TLS.
+        if (error instanceof UserError && this.#versions === undefined)
+          this.#fail('the broker requires TLS: set the option `tls`', error)
         pending.reject(error)
         this.#finish(pending)
       },

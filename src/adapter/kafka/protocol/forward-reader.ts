@@ -22,6 +22,11 @@ export class ForwardReader extends Reader {
     return this.#after(this.position, super.readVarIntBytes())
   }
 
+  override skip(length: number): this {
+    if (length < 0) throw negativeLength()
+    return super.skip(length)
+  }
+
   /** The time of the client grows with the square of a number's length. */
   override readVarInt64(): bigint {
     for (let at = 0; at < VARLONG_BYTES; at++)
@@ -30,7 +35,11 @@ export class ForwardReader extends Reader {
   }
 
   #after<Part>(start: number, part: Part): Part {
-    if (this.position <= start) throw malformed('a message of Kafka has a part with a negative length')
+    if (this.position <= start) throw negativeLength()
     return part
   }
+}
+
+function negativeLength(): Error {
+  return malformed('a message of Kafka has a part with a negative length')
 }

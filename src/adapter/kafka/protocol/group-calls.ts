@@ -1,23 +1,26 @@
 /** Defines requests about consumer groups. */
 
+import { Writer } from '@platformatic/kafka'
 import {
   deleteGroupsV2,
   describeGroupsV5,
+  findCoordinatorV2,
   heartbeatV4,
   joinGroupV6,
   leaveGroupV4,
   listGroupsV4,
   offsetCommitV8,
+  offsetFetchV5,
   syncGroupV4,
-  Writer,
-} from '@platformatic/kafka'
+} from '@platformatic/kafka/apis'
+import { required } from '../../../base/assert.ts'
 import type { Millis } from '../../../base/time.ts'
 import {
+  byPlace,
   byTopic,
   type Call,
   callOf,
   type Place,
-  plainRequest,
   readList,
   readPlaces,
   writeList,
@@ -28,37 +31,15 @@ import { ForwardReader } from './forward-reader.ts'
 import type { ReadPlace } from './record-calls.ts'
 import { accept } from './refusal.ts'
 
-/** The client begins with version 4, which MSK Serverless and Redpanda 24 lack. */
-const FIND_COORDINATOR = plainRequest(
-  { key: 10, version: 2 },
-  (group: string) => Writer.create().appendString(group, false).appendInt8(0),
-  (from) => {
-    const throttleTimeMs = from.readInt32()
-    accept(from.readInt16(), from.readString(false))
-    return { throttleTimeMs, broker: { id: from.readInt32(), host: from.readString(false), port: from.readInt32() } }
-  },
-)
+const GROUP_KEY = 0
 
-/** The client begins with version 8, which MSK Serverless and Redpanda 24 lack. */
-const OFFSET_FETCH = plainRequest(
-  { key: 9, version: 5 },
-  (group: string, places: readonly Place[]) =>
-    writePlaces(Writer.create().appendString(group, false), places, () => {}),
-  (from) => {
-    const throttleTimeMs = from.readInt32()
-    const offsets = readPlaces(from, (place) => {
-      const found = { ...place, offset: from.readInt64(), note: from.skip(4).readString(false) }
-      accept(from.readInt16())
-      return found
-    })
-    accept(from.readInt16())
-    return { throttleTimeMs, offsets }
-  },
-)
-
-/** Asks for the broker that coordinates a group. */
+/** Asks for the broker that coordinates a group. MSK Serverless and Redpanda 24 lack version 4 of the request. */
 export function findCoordinator(group: string): Call<Address & { readonly id: number }> {
-  return callOf(FIND_COORDINATOR, [group], ({ broker }) => broker)
+  return callOf(findCoordinatorV2.api, [GROUP_KEY, [group]], ({ coordinators }) => {
+    const { errorCode, errorMessage, nodeId, host, port } = required(coordinators[0], 'a coordinator in the answer')
+    accept(errorCode, errorMessage)
+    return { id: nodeId, host, port }
+  })
 }
 
 /** A member of a group, and the version of the group's assignment that it knows. */
@@ -100,11 +81,10 @@ export function joinGroup(options: JoinOptions): Call<Joined | MemberIdNeeded> {
     joinGroupV6.api,
     [group, sessionMs, rebalanceMs, member, null, 'consumer', [{ name: PROTOCOL, metadata }]],
     ({ errorCode, generationId, leader, memberId, members }) => {
-      const own = memberId ?? ''
-      if (errorCode === MEMBER_ID_REQUIRED) return { member: own }
+      if (errorCode === MEMBER_ID_REQUIRED) return { member: memberId }
       accept(errorCode)
       const all = members.map((other) => ({ member: other.memberId, topics: topicsOf(other.metadata) }))
-      return { group, member: own, generation: generationId, members: leader === own ? all : [] }
+      return { group, member: memberId, generation: generationId, members: leader === memberId ? all : [] }
     },
     rebalanceMs,
   )
@@ -112,7 +92,7 @@ export function joinGroup(options: JoinOptions): Call<Joined | MemberIdNeeded> {
 
 /** Reads the subscription of a member. */
 function topicsOf(bytes: Buffer | null): readonly string[] {
-  if (bytes === null) return []
+  if (bytes === null || bytes.length === 0) return []
   const from = ForwardReader.from(bytes).skip(2)
   return readList(from, () => from.readString(false))
 }
@@ -179,9 +159,18 @@ export function commitOffsets({ group, member, generation }: Membership, places:
   })
 }
 
-/** Returns the offsets that a group has committed; -1 for none. */
+/** Returns the offsets that a group has committed; -1 for none. MSK Serverless and Redpanda 24 lack version 8. */
 export function committedOffsets(group: string, places: readonly Place[]): Call<readonly GroupOffset[]> {
-  return callOf(OFFSET_FETCH, [group, places], ({ offsets }) => offsets)
+  const topics = byTopic(places, ({ partition }) => partition)
+  const asked = topics.map(({ name, partitions }) => ({ name, partitionIndexes: partitions }))
+  return callOf(offsetFetchV5.api, [[{ groupId: group, topics: asked }], false], (response) => {
+    const offsets = byPlace(response.topics, (place, { errorCode, committedOffset, metadata }) => {
+      accept(errorCode)
+      return { ...place, offset: committedOffset, note: metadata ?? '' }
+    })
+    accept(response.errorCode)
+    return offsets
+  })
 }
 
 /** Lists the groups that one broker coordinates. */

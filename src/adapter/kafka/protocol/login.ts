@@ -1,15 +1,8 @@
 /** Logs in to a broker by SASL: with a password, or with a token. */
 
 import { timingSafeEqual } from 'node:crypto'
-import {
-  type Callback,
-  type Connection,
-  saslAuthenticateV2,
-  saslHandshakeV1,
-  saslOAuthBearer,
-  saslPlain,
-  saslScramSha,
-} from '@platformatic/kafka'
+import { type Callback, type Connection, saslOAuthBearer, saslPlain, saslScramSha } from '@platformatic/kafka'
+import { saslAuthenticateV2, saslHandshakeV1 } from '@platformatic/kafka/apis'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { failedSecret, type Secret } from '../../shared/secret.ts'

@@ -1,14 +1,7 @@
 /** Defines requests about records and offsets. */
 
-import {
-  createAPI,
-  deleteRecordsV2,
-  initProducerIdV3,
-  listOffsetsV5,
-  produceV7,
-  type Reader,
-  Writer,
-} from '@platformatic/kafka'
+import { type Reader, Writer } from '@platformatic/kafka'
+import { deleteRecordsV2, initProducerIdV3, listOffsetsV4, listOffsetsV5, produceV7 } from '@platformatic/kafka/apis'
 import type { Millis } from '../../../base/time.ts'
 import {
   byPlace,
@@ -128,16 +121,6 @@ export interface FoundOffset extends Place {
   readonly offset: bigint
 }
 
-/** Redpanda 24 lacks version 5, and MSK Serverless lacks version 4. Both have the same fields. */
-const LIST_OFFSETS_V4: typeof listOffsetsV5.api = createAPI(
-  2,
-  4,
-  listOffsetsV5.createRequest,
-  listOffsetsV5.parseResponse,
-  false,
-  false,
-)
-
 /**
  * Asks for the offsets of records by their times.
  *
@@ -153,7 +136,8 @@ export function findOffsets(places: readonly Place[], time: bigint): Call<readon
     callOf(request, [-1, READ_COMMITTED, asked], ({ topics }) =>
       byPlace(topics, (place, { errorCode, offset }) => ({ ...place, error: errorCode, offset })),
     )
-  return { ...by(listOffsetsV5.api), older: by(LIST_OFFSETS_V4) }
+  // Redpanda 24 lacks version 5, and MSK Serverless lacks version 4.
+  return { ...by(listOffsetsV5.api), older: by(listOffsetsV4.api) }
 }
 
 /** Deletes the records before these offsets. */

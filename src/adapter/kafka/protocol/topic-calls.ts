@@ -1,14 +1,16 @@
 /** Defines requests about brokers and topics. */
 
+import { ConfigResourceTypes } from '@platformatic/kafka'
 import {
-  ConfigResourceTypes,
+  createTopicsV3,
+  deleteTopicsV3,
   describeConfigsV3,
   describeLogDirsV2,
+  metadataV7,
   metadataV10,
-  type Reader,
-  Writer,
-} from '@platformatic/kafka'
-import { byPlace, byTopic, type Call, callOf, type Place, plainRequest, readList, writeList } from './call.ts'
+} from '@platformatic/kafka/apis'
+import { malformed } from '../../../base/binary/bytes.ts'
+import { byPlace, byTopic, type Call, callOf, type Place } from './call.ts'
 import type { Address } from './connection.ts'
 import { accept, KafkaRefusal } from './refusal.ts'
 
@@ -40,48 +42,35 @@ export interface ClusterMetadata {
   readonly topics: readonly TopicMetadata[]
 }
 
-/** The client begins with version 9, which Redpanda 24 lacks. */
-const METADATA = plainRequest(
-  { key: 3, version: 7 },
-  (topics: readonly string[] | undefined) => {
-    const out = Writer.create()
-    writeList(out, topics === undefined ? null : [...topics], (topic) => out.appendString(topic, false))
-    // Do not let the broker create missing topics: it does not know their number of partitions.
-    return out.appendBoolean(false)
-  },
-  (from) => ({
-    throttleTimeMs: from.readInt32(),
-    brokers: readList(from, () => {
-      const broker = { id: from.readInt32(), host: from.readString(false), port: from.readInt32() }
-      from.readString(false)
-      return broker
-    }),
-    cluster: from.readString(false),
-    controller: from.readInt32(),
-    topics: readList(from, () => ({
-      error: from.readInt16(),
-      name: from.readString(false),
-      isInternal: from.readBoolean(),
-      partitions: readList(from, () => readPartition(from)).sort((a, b) => a.partition - b.partition),
-    })),
-  }),
-)
+/** The broker must not create missing topics: it does not know their number of partitions. */
+const CREATES_TOPICS = false
 
-function readPartition(from: Reader): PartitionMetadata {
-  const [partition, leader] = [from.skip(2).readInt32(), from.readInt32()]
-  from.skip(4)
-  const brokers = (): number[] => readList(from, () => from.readInt32())
-  const [replicas, inSync] = [brokers(), brokers(), brokers()]
-  return { partition, leader, replicas, inSync }
+function clusterIn({ brokers, clusterId, controllerId, topics }: metadataV7.MetadataResponse): ClusterMetadata {
+  return {
+    cluster: clusterId ?? '',
+    controller: controllerId,
+    brokers: brokers.map(({ nodeId, host, port }) => ({ id: nodeId, host, port })),
+    topics: topics.map(({ errorCode, name, isInternal, partitions }) => ({
+      error: errorCode,
+      name: name ?? '',
+      isInternal,
+      partitions: partitions.map(partitionIn).sort((a, b) => a.partition - b.partition),
+    })),
+  }
+}
+
+function partitionIn(given: metadataV7.MetadataResponsePartition): PartitionMetadata {
+  const { partitionIndex, leaderId, replicaNodes, isrNodes } = given
+  return { partition: partitionIndex, leader: leaderId, replicas: replicaNodes, inSync: isrNodes }
 }
 
 /**
- * Asks for the partitions of topics and their leaders.
+ * Asks for the partitions of topics and their leaders. Redpanda 24 lacks version 9 of the request.
  *
  * @param topics undefined for all
  */
 export function describeTopics(topics: readonly string[] | undefined): Call<ClusterMetadata> {
-  return callOf(METADATA, [topics], (metadata) => metadata)
+  return callOf(metadataV7.api, [topics === undefined ? null : [...topics], CREATES_TOPICS, false], clusterIn)
 }
 
 /**
@@ -90,10 +79,12 @@ export function describeTopics(topics: readonly string[] | undefined): Call<Clus
  */
 export function identifyTopic(name: string): Call<string | undefined> {
   return {
-    ...callOf(metadataV10.api, [[name], false, false], ({ topics: [one] }) =>
+    ...callOf(metadataV10.api, [[name], CREATES_TOPICS, false, false], ({ topics: [one] }) =>
       one?.errorCode === 0 ? one.topicId : undefined,
     ),
-    older: callOf(METADATA, [[name]], ({ topics: [one] }) => (one?.error === 0 ? '' : undefined)),
+    older: callOf(metadataV7.api, [[name], CREATES_TOPICS, false], ({ topics: [one] }) =>
+      one?.errorCode === 0 ? '' : undefined,
+    ),
   }
 }
 
@@ -106,36 +97,22 @@ export interface NewTopic {
 
 const ADMIN_MS = 5000
 
-/** The client has only version 7, which Redpanda 24 lacks. */
-const CREATE_TOPICS = plainRequest(
-  { key: 19, version: 3 },
-  ({ name, partitions, replicas, settings }: NewTopic) => {
-    const out = Writer.create().appendInt32(1).appendString(name, false)
-    out.appendInt32(partitions).appendInt16(replicas).appendInt32(0)
-    writeList(out, Object.entries(settings), ([key, value]) => out.appendString(key, false).appendString(value, false))
-    return out.appendInt32(ADMIN_MS).appendBoolean(false)
-  },
-  (from) => ({ ...readResult(from), said: from.readString(false) }),
-)
-
-/** The client has only version 6, which Redpanda 24 lacks. */
-const DELETE_TOPICS = plainRequest(
-  { key: 20, version: 3 },
-  (name: string) => Writer.create().appendInt32(1).appendString(name, false).appendInt32(ADMIN_MS),
-  readResult,
-)
-
-/** Reads the answer about one topic, up to its error code. */
-function readResult(from: Reader): { readonly throttleTimeMs: number; readonly name: string; readonly error: number } {
-  return { throttleTimeMs: from.readInt32(), name: from.skip(4).readString(false), error: from.readInt16() }
-}
-
-export function createTopic(topic: NewTopic): Call<void> {
-  return callOf(CREATE_TOPICS, [topic], ({ error, said }) => accept(error, said), ADMIN_MS)
+export function createTopic({ name, partitions, replicas, settings }: NewTopic): Call<void> {
+  const configs = Object.entries(settings).map(([setting, value]) => ({ name: setting, value }))
+  const topic = { name, numPartitions: partitions, replicationFactor: replicas, assignments: [], configs }
+  return callOf(createTopicsV3.api, [[topic], ADMIN_MS, false], ({ topics }) => acceptOne(topics), ADMIN_MS)
 }
 
 export function deleteTopic(name: string): Call<void> {
-  return callOf(DELETE_TOPICS, [name], ({ error }) => accept(error), ADMIN_MS)
+  return callOf(deleteTopicsV3.api, [[{ name }], ADMIN_MS], ({ responses }) => acceptOne(responses), ADMIN_MS)
+}
+
+function acceptOne([result]: readonly Pick<
+  createTopicsV3.CreateTopicsResponseTopic,
+  'errorCode' | 'errorMessage'
+>[]): void {
+  if (result === undefined) throw malformed('an answer of Kafka lacks the topic of its request')
+  accept(result.errorCode, result.errorMessage)
 }
 
 /** Names topics or brokers whose settings are wanted, and the wanted settings. */

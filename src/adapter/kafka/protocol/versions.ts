@@ -1,6 +1,7 @@
 /** Asks a broker which versions of requests it has, and refuses brokers that are too old. */
 
-import { apiVersionsV3, protocolAPIsById } from '@platformatic/kafka'
+import { createAPI, protocolAPIsById, type Reader } from '@platformatic/kafka'
+import { apiVersionsV3 } from '@platformatic/kafka/apis'
 import { TroupeError } from '../../../base/error.ts'
 import { VERSION } from '../../../platform/system/version.ts'
 import { type Call, callOf, type Format } from './call.ts'
@@ -23,11 +24,24 @@ const REQUIRED: readonly Format[] = [
   { key: 16, version: 4 },
 ]
 
+/** The client would also read the broker's features, with a reader that follows negative lengths. */
 export function listVersions(): Call<Versions> {
-  return callOf(apiVersionsV3.api, ['troupe', VERSION], ({ errorCode, apiKeys }) => {
-    accept(errorCode)
-    return new Map(apiKeys.map((range) => [range.apiKey, range]))
-  })
+  const { key, version } = apiVersionsV3.api
+  const write = () => apiVersionsV3.createRequest('troupe', VERSION)
+  const request = createAPI<[], Versions>(
+    key,
+    version,
+    write,
+    (_id, _key, _version, from) => versionsIn(from),
+    true,
+    false,
+  )
+  return callOf(request, [], (versions) => versions)
+}
+
+function versionsIn(from: Reader): Versions {
+  accept(from.readInt16())
+  return from.readMap(() => [from.readInt16(), { minVersion: from.readInt16(), maxVersion: from.readInt16() }])
 }
 
 export function hasVersion(versions: Versions, { key, version }: Format): boolean {

@@ -4,8 +4,10 @@
  */
 
 import * as client from '@platformatic/kafka'
+import { produceV7 } from '@platformatic/kafka/apis'
 import { expect, test } from 'vitest'
 import { decompress } from '../../../../src/adapter/kafka/protocol/compression.ts'
+import { ForwardReader } from '../../../../src/adapter/kafka/protocol/forward-reader.ts'
 import { readBatches, writeBatch } from '../../../../src/adapter/kafka/protocol/record-batch.ts'
 import { produce } from '../../../../src/adapter/kafka/protocol/record-calls.ts'
 import { answered } from './answer.ts'
@@ -22,7 +24,7 @@ function epochsIn(request: client.Reader): number[] {
 
 test("the client gives all batches of a request one epoch, while a batch whose answer was lost keeps its own in the driver's", async () => {
   const messages = [0, 1].map((partition) => ({ topic: 'orders', partition, value: RECORD.value }))
-  const theirs = client.produceV7.createRequest(-1, 0, messages, { producerId: 7n, producerEpoch: 1 })
+  const theirs = produceV7.createRequest(-1, 0, messages, { producerId: 7n, producerEpoch: 1 })
   expect(epochsIn(Reader.from(theirs))).toEqual([1, 1])
   const batches = [0, 1].map((at) => ({ ...SEQUENCE, topic: 'orders', partition: at, epoch: at, records: [RECORD] }))
   let ours: number[] = []
@@ -61,27 +63,23 @@ test('the client loses the records before a batch that it cannot read, while the
   expect(readBatches({ bytes, aborted: [] }, 0n).records).toHaveLength(1)
 })
 
-test("the client cannot read the Snappy frames of Java's producers, while the driver can", () => {
+test("the driver reads the Snappy frames of Java's producers, and limits their size, which the client does not", () => {
   const { snappy } = client.compressionsAlgorithms
   const out = Writer.create().append(Buffer.from('82534e41505059000000000100000001', 'hex'))
   for (const text of ['one', 'two']) out.appendBytes(snappy.compressSync(Buffer.from(text)), false)
-  expect(() => snappy.decompressSync(out.buffer)).toThrow('unreachable')
   expect(decompress(2, out.buffer).toString()).toBe('onetwo')
+  out.appendBytes(Buffer.from('ffffffff07', 'hex'), false)
+  expect(() => decompress(2, out.buffer)).toThrow('at most')
 })
 
 test('the client escapes only the first comma of a name for SCRAM', () => {
   expect(client.saslScramSha.sanitizeString('a,b,c')).toBe('a=2Cb,c')
 })
 
-test.each([
-  ['metadata', 8],
-  ['findCoordinator', 3],
-  ['offsetFetch', 7],
-  ['createTopics', 6],
-  ['deleteTopics', 5],
-  ['listOffsets', 4],
-  ['fetch', 11],
-])('the client has the request %s only in versions above %i, the newest of Redpanda 24.3', (request, newest) => {
-  const versions = Object.keys(client).flatMap((name) => new RegExp(`^${request}V(\\d+)$`).exec(name)?.[1] ?? [])
-  expect(Math.min(...versions.map(Number))).toBe(newest + 1)
+test("the client follows a negative length of a tagged field, while the driver's reader refuses it", () => {
+  const field = Buffer.from('0100faffffff0f', 'hex')
+  const theirs = Reader.from(field)
+  theirs.readTaggedFields()
+  expect(theirs.position).toBe(1)
+  expect(() => ForwardReader.from(field).readTaggedFields()).toThrow('negative length')
 })

@@ -14,7 +14,7 @@ function logInTo(respond: (message: string) => string, login: KafkaLogin): Promi
       const out = Writer.create().appendInt16(0)
       if (call.key === HANDSHAKE) return out.appendInt32(0)
       const answer = Buffer.from(respond(request.readBytes().toString()))
-      return out.appendString(null).appendBytes(answer).appendInt64(0n)
+      return out.appendString(null).appendBytes(answer).appendInt64(0n).appendTaggedFields()
     }),
   )
 }
