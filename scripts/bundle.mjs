@@ -51,7 +51,6 @@ const INCLUDED = {
   '@platformatic/wasm-utils': 'LICENSE',
   fastq: 'LICENSE',
   reusify: 'LICENSE',
-  scule: 'LICENSE',
   'age-encryption': 'LICENSE',
   '@noble/ciphers': 'LICENSE',
   '@noble/curves': 'LICENSE',

@@ -75,7 +75,7 @@ export default class TestReporter extends DefaultReporter {
     const { tagsFilter = [], testNamePattern } = this.ctx.config
     // scripts/test.mjs gives each filter as `tag` or `!tag`.
     const hasTags = tagsFilter.every((filter) => test.tags.includes(filter.replace('!', '')) !== filter.startsWith('!'))
-    return hasTags && (testNamePattern?.test(nameOf(test)) ?? true)
+    return hasTags && (testNamePattern?.test(test.fullName) ?? true)
   }
 }
 
@@ -89,13 +89,4 @@ function reasonOf(error) {
     .slice(0, REASON_LINES)
     .map((line) => `    ${line.slice(0, 200)}`)
     .join('\n')
-}
-
-/**
- * The name that `-t` is compared with.
- * @param {import('vitest/node').TestCase | import('vitest/node').TestSuite} task
- * @returns {string}
- */
-function nameOf({ name, parent }) {
-  return parent.type === 'module' ? name : `${nameOf(parent)} ${name}`
 }

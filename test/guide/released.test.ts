@@ -40,7 +40,8 @@ describe('the manual of the last release', () => {
     try {
       const sources = Object.entries(pages).map(([path, page]) => [
         nameOf(path),
-        programOf(textOf(path), page, servers),
+        // That manual gives a Keyv to cache-manager 7, whose types need Keyv 5.
+        programOf(textOf(path), page, servers).replace("from 'keyv'", "from 'keyv-5'"),
       ])
       complaints = await compile(compiled, { ...Object.fromEntries(sources), ...others })
       writeFileSync(join(compiled, 'first.mjs'), readme ?? '')

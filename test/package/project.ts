@@ -11,18 +11,18 @@ import { type Ended, endAll, OsProcess, root } from '../process/os-process.ts'
 const VERSIONS = {
   '@yarnpkg/cli-dist': '4.19.0',
   bun: '1.5.0',
-  deno: '2.9.6',
+  deno: '2.9.10',
   esbuild: '0.28.2',
   jest: '30.5.2',
   next: '16.5.3',
   nodemon: '3.1.15',
-  pm2: '7.0.4',
+  pm2: '7.1.5',
   pnpm: '12.31.0',
   react: '19.3.1',
   'react-dom': '19.3.1',
   tsx: '4.23.18',
   vite: '8.4.6',
-  webpack: '5.114.4',
+  webpack: '5.114.6',
   yarn: '1.22.22',
 }
 

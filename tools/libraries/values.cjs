@@ -29,7 +29,7 @@ exports.VALUES = {
   long: require('long').fromInt(7),
   'fraction.js': new (require('fraction.js'))(1, 3),
   'currency.js': require('currency.js')(1.5),
-  'dinero.js 1': require('dinero.js')({ amount: 150 }),
+  'dinero.js': require('dinero.js').dinero({ amount: 150, currency: require('dinero.js/currencies').EUR }),
   'Immutable `Map`': immutable.Map({ a: 1 }),
   'Immutable `List`': immutable.List([1]),
   'mongoose documents': new (mongoose.model('User', new mongoose.Schema({ name: String })))({ name: 'ann' }),

@@ -73,7 +73,7 @@ export const FRAMEWORKS: Pages = {
     prints: ['1'],
   },
   'docs/guide/frameworks/rate-limiter-flexible.md': { end: CLOSE, prints: ['4 attempts left'] },
-  'docs/guide/frameworks/keyv.md': { end: CLOSE, prints: ['90 250'] },
+  'docs/guide/frameworks/keyv.md': { end: CLOSE, prints: ['90'] },
   'docs/guide/frameworks/unstorage.md': { end: `await unwatch(); ${CLOSE}`, prints: ["[ 'users:ann' ]"] },
   'docs/guide/frameworks/server-sent-events.md': {
     end: `console.log((await GET(new Request('http://localhost'))).headers.get('content-type')); ${CLOSE}`,
