@@ -146,7 +146,7 @@ export class TableBuilder implements ValueTable {
       return [STAND_IN, standIn]
     }
     // Node's `localStorage` claims to have each symbol.
-    if (UNSTORABLE in value) this.#refuse(String(value[UNSTORABLE] ?? 'is no plain data'), at, '')
+    if (UNSTORABLE in value) this.#refuse((value[UNSTORABLE] as string | undefined) ?? 'is no plain data', at, '')
     const type = Object.prototype.toString.call(value).slice('[object '.length, -1)
     if (Array.isArray(value)) return this.#array(value, at)
     if (value instanceof Error || type === 'Error') return this.#error(value as Error, at)

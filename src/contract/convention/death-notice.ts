@@ -10,7 +10,6 @@ import {
   parseHeaders,
   withoutOrigin,
 } from '../../base/binary/headers.ts'
-import { fromHex, toHex } from '../../base/binary/hex.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { DeathReason } from '../contract.ts'
 import { messageId } from './message.ts'
@@ -60,7 +59,7 @@ export function isHiddenQueue(queue: string): boolean {
 
 /** The headers of the dead letter are nested, so that none of them acts on the notice. */
 export function noticeHeaders({ error = new Uint8Array(0), headers, ...facts }: Death): Headers {
-  const least = { facts: JSON.stringify(facts), error: toHex(error) }
+  const least = { facts: JSON.stringify(facts), error: error.toHex() }
   const whole = { ...least, headers: JSON.stringify(headers) }
   return encodeHeaders(whole).length <= HEADERS_LIMIT_BYTES ? whole : least
 }
@@ -71,7 +70,7 @@ export function deathOf(notice: { readonly id: string; readonly headers: Headers
   return {
     ...known,
     id: messageId(Number.parseInt(notice.id, 10), known.number),
-    error: fromHex(error),
+    error: Uint8Array.fromHex(error),
     headers: withoutOrigin(parseHeaders(headers)),
   }
 }

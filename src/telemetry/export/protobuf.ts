@@ -1,7 +1,6 @@
 /** Translates between Protocol Buffers and the objects of their JSON form. Members without a row are skipped. */
 
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
-import { fromHex, toHex } from '../../base/binary/hex.ts'
 import { BODY_PARTS_LIMIT } from '../../base/limit.ts'
 
 type Kind = 'text' | 'id' | 'fixed64' | 'integer' | 'double' | 'boolean' | (() => Message)
@@ -50,7 +49,7 @@ function readMessage(bytes: Uint8Array, message: Message, level: number, room: R
 function readValue(reader: BinaryReader, kind: Kind, level: number, room: Room): unknown {
   if (typeof kind === 'function') return readMessage(reader.bytes(), kind(), level + 1, room)
   if (kind === 'text') return reader.string(true)
-  if (kind === 'id') return toHex(reader.bytes())
+  if (kind === 'id') return reader.bytes().toHex()
   if (kind === 'boolean') return reader.bool()
   if (kind === 'double') return reader.double()
   return String(kind === 'integer' ? reader.int64() : reader.fixed64())
@@ -76,7 +75,7 @@ function writeMessage(writer: BinaryWriter, value: object, message: Message): Bi
 function writeValue(writer: BinaryWriter, value: unknown, kind: Kind): BinaryWriter {
   if (typeof kind === 'function') return writeMessage(writer.fork(), value as object, kind()).join()
   if (kind === 'text') return writer.string(value as string)
-  if (kind === 'id') return writer.bytes(fromHex(value as string))
+  if (kind === 'id') return writer.bytes(Uint8Array.fromHex(value as string))
   if (kind === 'boolean') return writer.bool(value as boolean)
   if (kind === 'double') return writer.double(Number(value))
   const integer = BigInt.asUintN(64, BigInt(value as string))
