@@ -18,7 +18,7 @@ export interface MemoryUse {
 const RESERVE = 1 / 8
 /**
  * Below this limit, caches shrink, and so does the part of the reserve. Such a node has another reserve: the system can
- * drop the 40 MB of Node's program file from the resident memory.
+ * drop the 60 MB of Node's program file from the resident memory.
  */
 const AMPLE_BYTES: number = 512 * 1024 * 1024
 /**
