@@ -62,8 +62,8 @@ const INCLUDED = {
   msgpackr: 'LICENSE',
   'string-width': 'license',
   'get-east-asian-width': 'license',
-  'strip-ansi': 'license',
-  'ansi-regex': 'license',
+  'string-width/node_modules/strip-ansi': 'license',
+  'string-width/node_modules/ansi-regex': 'license',
 }
 
 /**
@@ -153,7 +153,9 @@ const [{ output: commonJs }] = await Promise.all([
 ])
 for (const file of commonJs) if (file.type === 'chunk' && file.isEntry) writeWrapper(file)
 writeTypes()
-const licences = Object.entries(INCLUDED).map(([name, file]) => `# ${name}\n\n${licenceOf(name, file)}`)
+const licences = Object.entries(INCLUDED).map(
+  ([name, file]) => `# ${name.replace(/.*node_modules\//, '')}\n\n${licenceOf(name, file)}`,
+)
 write('bundle/licenses.md', licences.join('\n'))
 // npx makes this file executable only once. A build after that creates it anew, without the permission.
 chmodSync(join(root, 'bundle/cli/main.js'), 0o755)

@@ -20,7 +20,8 @@ export async function outputOfPage(name: string, { addresses, begin = '', end = 
   const samples = ['guide', 'reference'].flatMap((part) => blocks(`docs/${part}/engines/${name}.md`, 'ts'))
   const source = Object.entries(addresses).reduce(
     (program, [usual, present]) => program.replaceAll(usual, present),
-    [begin, ...samples, end].join('\n'),
+    // A page repeats an import of the other page.
+    [begin, ...samples, end].join('\n').replace(/^(import .*)\n(?=[\s\S]*^\1$)/gm, ''),
   )
   const program = new OsProcess(process.execPath, [writeProgram(`page-${name}`, source)])
   await program.says('\n')

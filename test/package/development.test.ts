@@ -41,6 +41,19 @@ test.each(WATCHERS)('under `%s`, each edit starts a program that gets the locks 
   expect(watcher.stderr).toBe('')
 })
 
+test('under `node --watch`, an actor in a thread logs nothing, and an edit of its module restarts the program', async () => {
+  const actor = (word: string): string => `import { defineActor } from 'troupe'
+    export const actor = defineActor('a', { isolate: import.meta.url, state: () => 0, handlers: { say: () => '${word}' } })`
+  const program = `import { open } from 'troupe'
+    import { actor } from './actor.mjs'
+    console.log(await (await (await open()).spawn(actor)).call.say())`
+  const watcher = project.write('actor.mjs', actor('one')).write('acting.mjs', program).start('node --watch acting.mjs')
+  await watcher.says('one\n')
+  project.write('actor.mjs', actor('two'))
+  await watcher.says('two\n')
+  expect(watcher.stderr).toBe('')
+})
+
 test('`npm start` gets the locks and jobs of a program that Ctrl-C has ended', async () => {
   await project.run("npm pkg set scripts.start='node server.mjs'")
   for (const version of [1, 2, 3]) {

@@ -227,10 +227,17 @@ export class NatsClient {
       })
     }
     this.#server = connection.info
-    this.#others = this.#namedBy(connection.info)
+    void this.#followServers(connection)
     this.#link = link
     if (this.#isClosed) await connection.close()
     return link
+  }
+
+  /** Under TLS, the client trusts only the list of servers that follows the handshake. */
+  async #followServers(connection: NatsLink['connection']): Promise<void> {
+    this.#others = this.#namedBy(connection.info)
+    for await (const { type } of connection.status())
+      if (type === 'update' && !connection.isClosed()) this.#others = this.#namedBy(connection.info)
   }
 
   /** Servers name each other by IP address, but their certificates usually have the name of the given address. */

@@ -72,7 +72,6 @@ export async function openConnection(
   const options: NodeConnectionOptions = {
     name: 'troupe',
     reconnect: false,
-    ignoreClusterUpdates: true,
     noAsyncTraces: true,
     timeout: DIAL_MS,
     pingInterval: PING_MS,

@@ -27,7 +27,8 @@ export function actorThreads(log: Log): StartThread {
       name: task.actor,
     })
     const forget = log.levels.onChange((levels) => worker.postMessage(levels))
-    worker.on('message', (event: LogEvent) => log.pass(event))
+    // Under `node --watch`, Node adds a message for each import.
+    worker.on('message', (event: LogEvent) => 'level' in event && log.pass(event))
     worker.once('error', ended)
     worker.once('exit', (code) => {
       forget()

@@ -40,6 +40,8 @@ export function startOwnThread(entry: URL | string, options: WorkerOptions): Wor
   const env = {
     ...(cache && { NODE_COMPILE_CACHE: cache }),
     ...process.env,
+    // With this variable of `node --watch`, the thread would send a message for each of its imports.
+    WATCH_REPORT_DEPENDENCIES: '',
     NODE_OPTIONS: process.env.NODE_OPTIONS?.match(NETWORK_FLAGS)?.join(' ') ?? '',
   }
   return new Worker(entry, { ...options, eval: typeof entry === 'string', execArgv: [], env })
