@@ -34,7 +34,8 @@ export function built(commit) {
   // The files find the packages of this checkout, in a parent directory.
   if (!isDeepStrictEqual(dependenciesOf(unfinished), dependenciesOf(root)))
     run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'], unfinished)
-  run(process.execPath, [join(root, 'node_modules/@typescript/native/bin/tsc'), '-p', 'tsconfig.json'], unfinished)
+  // The types of today's packages need not fit an earlier version.
+  run(process.execPath, [join(root, 'node_modules/@typescript/native/bin/tsc'), '--noCheck'], unfinished)
   renameSync(unfinished, directory)
   return directory
 }
