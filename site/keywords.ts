@@ -86,7 +86,8 @@ export const KEYWORDS: Readonly<Record<string, Readonly<Record<string, string>>>
       not retried; current attempt; handler throws an error; mark a job as failed`,
     'do-not-retry-a-permanent-error': 'stop, skip or disable retries; fail immediately; unrecoverable error; discard',
     'slow-down-after-a-429': 'external API rate limit; postpone a job; put it back in the queue',
-    'set-a-job-timeout': 'job takes too long; maximum execution time or duration; kill a long job',
+    'set-a-job-timeout':
+      'job takes too long; server crashes or hangs when a job takes long; maximum execution time or duration; kill a long job',
     'react-to-a-dead-letter':
       'listen for failed jobs; failed event; error handling; notify after the last attempt; log errors',
     'inspect-and-redrive-dead-letters': `list failed jobs; manually retry, rerun or requeue all failed jobs; get the
@@ -185,7 +186,8 @@ export const KEYWORDS: Readonly<Record<string, Readonly<Record<string, string>>>
     'updates-and-queries': 'read the state of a running workflow',
   },
   'guide/workflows/workflows': {
-    'start-a-run-and-get-its-result': 'workflow id; already started; get the status or result of a workflow',
+    'start-a-run-and-get-its-result':
+      'workflow id; reuse an id after the workflow has completed; already started; get the status or result of a workflow',
     'the-rule-of-replay': `current time, date, random or uuid in a workflow; call a database or API; side effects;
       environment variables; nested steps, one inside another`,
     'retry-a-failed-step': 'retry policy of a step; catch its error; which errors or exceptions fail a workflow',

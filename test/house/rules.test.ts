@@ -348,7 +348,7 @@ function write(file: string, content: string): void {
 }
 
 function cruise(): readonly string[] {
-  const cruiser = 'dependency-cruiser/bin/dependency-cruise.mjs'
+  const cruiser = 'dependency-cruiser/bin/dependency-cruiser.mjs'
   const report = json(run(cruiser, 'src', 'console', '--config', '--output-type', 'json'))
   const { summary } = report as {
     summary: { violations: { from: string; rule: { name: string }; cycle?: { name: string }[] }[] }
