@@ -208,7 +208,7 @@ export const CONSENSUS = [
     file: 'native/engine/machine/shard/sessions.js',
     find: 'load(session) { if (session.acknowledged >= FIRST_DATED)',
     replace:
-      'load(session) { session = new ShardSession(session.id, session.touched, session.acknowledged); if (session.acknowledged >= FIRST_DATED)',
+      'load(session) { session = new session.constructor(session.id, session.touched, session.acknowledged); if (session.acknowledged >= FIRST_DATED)',
     seeds: 40,
   },
   {

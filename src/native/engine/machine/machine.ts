@@ -3,7 +3,6 @@
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../format/command/batch.ts'
 import type { Selection } from '../../format/command/change.ts'
-import type { Level } from '../../format/command/level.ts'
 import type { WillTake } from '../../format/command/predecessor.ts'
 import type { AdoptBlock, KeepBlock } from '../records/cold-store.ts'
 import type { CalendarState } from './table/calendar.ts'
@@ -46,10 +45,10 @@ export interface Machine {
   /** How many expired keys this machine has removed. */
   readonly expiredKeys: number
   /**
-   * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
+   * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time.
    * False in case of doubt.
    */
-  willRun(command: Uint8Array, time: LeaderMicros, level: Level, willTake: WillTake): boolean
+  willRun(command: Uint8Array, time: LeaderMicros, willTake: WillTake): boolean
   /**
    * Returns the revision with which each command of an entry will succeed, if that entry is executed next. Undefined in
    * case of doubt.

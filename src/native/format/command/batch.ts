@@ -1,7 +1,7 @@
 /** Encodes batches: the commands of one log entry. */
 
 import { ByteReader, ByteWriter, putWord } from '../../../base/binary/bytes.ts'
-import { FIRST_LEVEL, LEVEL_0_4, type Level } from './level.ts'
+import { LEVEL_0_4, type Level } from './level.ts'
 
 /** Microseconds since 1970 (UTC) on the clock of the leader that proposed the batch; 0 when it gave none. */
 export type LeaderMicros = number
@@ -92,7 +92,7 @@ export class BatchWriter {
    * Returns the log entry, and begins the next batch. Machines need this level to execute the entry. The entry never
    * changes. A short one shares its buffer with others, because allocating a buffer costs more than filling it.
    */
-  finish(time: LeaderMicros, level: Level = FIRST_LEVEL): Uint8Array {
+  finish(time: LeaderMicros, level: Level): Uint8Array {
     const writer = this.#writer
     const isCopied = this.size > SHARED_BYTES && writer.bytes.length <= MOST_ROOM
     const entry = isCopied

@@ -170,7 +170,6 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       isActive: () => this.#isActive() && !machine.isClosed,
       isAlone: () => this.isAlone,
       core: this.core,
-      level: () => ports.level(),
       sendHandoverNote: (to, note) => ports.sendHandoverNote(to, shard, note),
       lastHeard: (peer) => ports.liveness.lastHeard(peer),
       writePause: this.#writePause,

@@ -46,8 +46,6 @@ export interface ShardPorts extends TimePorts {
   /** Whether this replica leads the group, and has executed everything that was committed before. */
   isActive(): boolean
   readonly core: Raft
-  /** The level that the members have agreed on. */
-  readonly level: () => Level
   readonly writePause: WritePause
   readonly reached?: NoteLimit | undefined
   /** The last index of the group's log. */
@@ -177,9 +175,7 @@ export class ShardReplica {
     if (operation === OPERATION.commandOnLeader) {
       // After an early answer, the client would not learn of a refusal. So a command in doubt waits for its commit.
       const isCertain =
-        this.isActive &&
-        !this.proposals.mayBar &&
-        this.machine.willRun(bytes, this.time.next(), this.#ports.level(), this.acks.willTake)
+        this.isActive && !this.proposals.mayBar && this.machine.willRun(bytes, this.time.next(), this.acks.willTake)
       this.add(isCertain ? this.acks.early(source, id, bytes) : source, id, bytes)
     } else if (this.acks.isFull) source.reply(id, REPLY.refused, TOO_MANY_HELD)
     else

@@ -8,7 +8,7 @@ import { INTENT_COMMAND, readPreparation } from '../../../format/command/intent.
 import { isKeyed } from '../../../format/command/key.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import { isOrdered, readOrder } from '../../machine/intent/locks.ts'
-import { laneNameOf } from '../../machine/shard/outbox.ts'
+import { laneNameOf } from '../../machine/table/lane.ts'
 import { TABLE, tableOf } from '../../machine/table/table.ts'
 import { type Command, type GroupCopy, type Steps, scan } from './replay.ts'
 

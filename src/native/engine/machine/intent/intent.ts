@@ -30,11 +30,12 @@ import {
 } from '../../../format/command/intent.ts'
 import { KEY_COMMAND, NO_EXPIRY } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
 import { QUEUE_COMMAND, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import type { HeldRanges } from '../../../format/command/range.ts'
 import { TOPIC_COMMAND, TOPIC_QUERY } from '../../../format/command/topic.ts'
 import { forEachPart, type Part } from '../../../format/command/transaction.ts'
+import { SINCE } from '../former/rules.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { IntentView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
@@ -199,7 +200,7 @@ export class IntentTable implements Table, IntentView {
       setOutcome(outcome, STATUS.held, copy.ticket)
       return true
     }
-    const isStrict = task.level >= LEVEL_0_4
+    const isStrict = task.level >= SINCE.strictIntents
     // A message from an outbox must not wait here: if its queue were full by then, nobody would send it again.
     const isMessage = isStrict && head.session !== 0 && isOrdered(kind)
     if (tableOf(kind) !== TABLE.map && kind !== COMMAND.transaction && !isMessage) return false
@@ -222,7 +223,7 @@ export class IntentTable implements Table, IntentView {
   /** Whether the keys of a transaction in its home are free, or its own. Ends its intent and its reservations here. */
   #mayDecide(id: number, { kind, reader, end, level }: Task): boolean {
     const intent = this.#claims.withId(id)
-    const isStrict = level >= LEVEL_0_4
+    const isStrict = level >= SINCE.strictIntents
     if (!isStrict && this.#drop(intent)) return true
     const own = this.#claims.ofTurn(id).filter(isGranted)
     if (intent?.state === 'holding') own.unshift(intent)
@@ -294,7 +295,8 @@ export class IntentTable implements Table, IntentView {
   check(task: Task): void {
     const { refused } = this.#state
     const isRefused = ({ shard, number }: Ticket): boolean => number <= (refused.get(shard) ?? 0)
-    if (task.kind === INTENT_COMMAND.putSince && task.level >= LEVEL_0_4) this.#ports.keyValue.check(putOf(task).put)
+    if (task.kind === INTENT_COMMAND.putSince && task.level >= SINCE.strictIntents)
+      this.#ports.keyValue.check(putOf(task).put)
     else if (task.kind === INTENT_COMMAND.redeem)
       setOutcome(task.outcome, this.#redeemed(task)?.state === 'holding' ? STATUS.ok : STATUS.busy)
     else if (task.kind !== INTENT_COMMAND.decide) setOutcome(task.outcome, STATUS.unsupported)
@@ -342,12 +344,13 @@ export class IntentTable implements Table, IntentView {
 
   #prepare(task: Task): void {
     const { kind, reader, end, time, level, outcome } = task
-    const locks = locksOf(kind, reader, end, level >= LEVEL_0_4)
+    const locks = locksOf(kind, reader, end, level >= SINCE.strictIntents)
     const preparation = readPreparation(new ByteReader(reader.bytes, reader.at, end))
     const { id, isStrict, reservation } = preparation
     const copy = this.#claims.withId(id)
     if (copy !== undefined && (reservation === undefined || copy.state !== 'cancelled')) this.#repeat(copy, task)
-    else if (time < this.#state.drainsUntil || (isStrict && level < LEVEL_0_4)) setOutcome(outcome, STATUS.moved)
+    else if (time < this.#state.drainsUntil || (isStrict && level < SINCE.strictIntents))
+      setOutcome(outcome, STATUS.moved)
     else if (this.#isFull) setOutcome(outcome, STATUS.full)
     else this.#admit(task, preparation, locks)
     if (isStrict) addLead(task)
@@ -483,7 +486,7 @@ export class IntentTable implements Table, IntentView {
 
   #claimOf(head: CommandHead, { reader, end, time, level }: Task, locks: Locks): Claim {
     const body = new Uint8Array(reader.bytes.subarray(reader.at, end))
-    return new Claim(this.#nextTicket(time), head, body, { isStrict: level >= LEVEL_0_4, locks })
+    return new Claim(this.#nextTicket(time), head, body, { isStrict: level >= SINCE.strictIntents, locks })
   }
 
   #add(head: CommandHead, task: Task, locks: Locks, covers: readonly Claim[] = []): Claim {

@@ -17,7 +17,8 @@ import {
   readTake,
   ttlAt,
 } from '../../../format/command/key.ts'
-import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
+import { SINCE } from '../former/rules.ts'
 import type { DamagePolicy } from './salvage.ts'
 
 /** The key of a command as it is before the command, and the means to change it. An expired key is absent. */
@@ -91,13 +92,13 @@ function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess
     extra.raw(stored)
     outcome.extra = extra.take(0)
     key.write(expiresAt, stored)
-  } else if (level >= LEVEL_0_4) key.skip()
+  } else if (level >= SINCE.skippedRevisions) key.skip()
 }
 
 function throttle({ value, time, level, outcome }: KeyOperation, key: KeyAccess): void {
   const { intervalMicros, burst, cost } = checked(readDemand(operandsOf(value)), time)
   const stored = readLimit(key)
-  const fullAt = level >= LEVEL_0_4 ? fullAtOf(stored) : countOf(key) || 0
+  const fullAt = level >= SINCE.takenRates ? fullAtOf(stored) : countOf(key) || 0
   const debt = Math.min(Math.max(0, fullAt - time) + cost * intervalMicros, Number.MAX_SAFE_INTEGER)
   if (debt <= burst * intervalMicros) key.write(time + debt, counterBytes(time + debt))
   outcome.revision = debt

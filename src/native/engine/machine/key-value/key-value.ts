@@ -26,12 +26,12 @@ import {
   readUsageQuery,
   ttlAt,
 } from '../../../format/command/key.ts'
-import { LEVEL_0_4 } from '../../../format/command/level.ts'
 import { type HeldRanges, readHeldRanges } from '../../../format/command/range.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
+import { SINCE } from '../former/rules.ts'
 import type { IntervalView } from '../table/leader-view.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import { Barred } from './barred.ts'
@@ -258,7 +258,7 @@ export class KeyValue {
    * @param isTrial whether to find only the outcome, and to change nothing
    */
   operate({ kind, reader, end, time, level, outcome }: Task, isTrial = false): void {
-    if (kind > KEY_COMMAND.evict && level < LEVEL_0_4) throw new Barred(STATUS.unsupported, 0)
+    if (kind > KEY_COMMAND.evict && level < SINCE.keyGuards) throw new Barred(STATUS.unsupported, 0)
     const demanded = this.#condition(reader)
     const map = this.#openMap(reader, true)
     const start = reader.at
@@ -283,7 +283,7 @@ export class KeyValue {
     expectEnd(reader, end)
     outcome.status = STATUS.ok
     outcome.revision = 0
-    const intervals = level < LEVEL_0_4 ? [] : this.owned()
+    const intervals = level < SINCE.keyIntervals ? [] : this.owned()
     for (const [key, revision] of keys) {
       if (this.isMoving() && !isWithin({ map: map.name, intervals }, DECODER.decode(key))) continue
       const record = map.table?.find(keyOf(key, this.#hash)) ?? NONE
@@ -330,7 +330,7 @@ export class KeyValue {
    */
   clear({ reader, end, time, outcome, level }: Task): void {
     const map = this.#openMap(reader, true)
-    const intervals = level < LEVEL_0_4 ? [] : readIntervals(reader, end).reduce(withInterval, [])
+    const intervals = level < SINCE.keyIntervals ? [] : readIntervals(reader, end).reduce(withInterval, [])
     expectEnd(reader, end)
     this.guards.cleared(map.name)
     const { table } = map

@@ -10,7 +10,7 @@ import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { BINDING_COMMAND, type Binding, readBinding } from '../../../format/command/binding.ts'
 import { expectEnd, expectQueryEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
 import { FORGOTTEN, GRANT_MAP, LEASE_COMMAND, LEASE_MAP, LEASE_QUERY, LOCK_MAP } from '../../../format/command/lease.ts'
-import { LEVEL_0_2 } from '../../../format/command/level.ts'
+import { SINCE } from '../former/rules.ts'
 import type { LeaseView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { beginAnswer, setOutcome } from '../table/reply.ts'
@@ -378,7 +378,9 @@ export class LeaseTable implements Table, LeaseView {
     }
     const highest = this.#fences.highest(name)
     if (token === 0 || highest > token) setOutcome(outcome, STATUS.fenced, highest)
-    else if (level >= LEVEL_0_2 ? !this.#fences.isSure(name, token, time) : !this.#fences.hasRoom(name, time)) {
+    else if (
+      level >= SINCE.replacedFences ? !this.#fences.isSure(name, token, time) : !this.#fences.hasRoom(name, time)
+    ) {
       setOutcome(outcome, STATUS.overloaded, FORGOTTEN)
     }
   }
@@ -386,7 +388,7 @@ export class LeaseTable implements Table, LeaseView {
   #fence({ reader, outcome, time, level }: Task): void {
     const { name, token, isHome } = readFence(reader)
     if (!isHome && !this.#locks.has(name)) {
-      if (level >= LEVEL_0_2 && this.#fences.highest(name) === 0) this.#fences.makeRoom(time)
+      if (level >= SINCE.replacedFences && this.#fences.highest(name) === 0) this.#fences.makeRoom(time)
       this.#fences.see(name, token, time)
     }
     setOutcome(outcome, STATUS.ok, token)

@@ -7,13 +7,14 @@ import { readStoredLoss } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, isCommitted, STATUS } from '../../../format/command/command.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import { LEVEL_0_4, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
 import { HIGHEST_FLOOR, LOAD_PART, readSubject } from '../../../format/command/migration.ts'
 import { readBody, readWholeMessage } from '../../../format/command/moved-message.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { decodeScheduleStatuses } from '../../../format/command/schedule.ts'
 import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
+import { SINCE } from '../former/rules.ts'
 import { Barred } from '../key-value/barred.ts'
 import { storeMessage, storeWindow } from '../queue/moved.ts'
 import { dated } from '../table/on-calendar.ts'
@@ -93,7 +94,7 @@ function admission({ intervals }: MigratedTables, reader: ByteReader, end: numbe
   const isRanged = intervals.version > 0
   let status: number = STATUS.ok
   forEachPart(reader, end, (kind, partEnd) => {
-    const isOrdinary = ORDINARY.has(kind) || (kind === TOPIC_COMMAND.groupKeep && level >= LEVEL_0_4)
+    const isOrdinary = ORDINARY.has(kind) || (kind === TOPIC_COMMAND.groupKeep && level >= SINCE.keepByOperator)
     const isKnown = isRanged ? IN_RANGE_SHARDS.has(kind) : isOrdinary || LOADERS.has(kind)
     if (!isKnown) throw malformed(`a load for this shard cannot have a part of kind ${kind}`)
     if (isRanged && status === STATUS.ok && isKeyed(kind)) status = intervals.admission(kind, reader, partEnd)

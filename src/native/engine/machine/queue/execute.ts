@@ -13,8 +13,10 @@ import { capped, type LeaderMicros, NEVER } from '../../../format/command/batch.
 import { deadChildError } from '../../../format/command/child-error.ts'
 import { readLoss } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
+import { LEVEL_0_6 } from '../../../format/command/level.ts'
 import { readBody } from '../../../format/command/moved-message.ts'
 import { BUNDLE_LIMIT, DEATHS, decodeSettings, oneOf, QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { SINCE } from '../former/rules.ts'
 import { timeOf } from '../table/calendar.ts'
 import { setOutcome } from '../table/reply.ts'
 import { flowNameOf } from './flow.ts'
@@ -167,7 +169,7 @@ function deduplicate(state: QueueState, message: OutgoingMessage, time: LeaderMi
   if (window === undefined) return 0
   const { id: present, successor } = window
   const slot = state.live.find(present)
-  if (isCheck) return message.mode === 'drop' || slot !== -1 || !state.behaviour.hasExactWindows ? present : 0
+  if (isCheck) return message.mode === 'drop' || slot !== -1 || state.level < SINCE.exactWindows ? present : 0
   if (message.mode === 'drop') {
     state.adopt(present, message.body)
     return present
@@ -184,7 +186,7 @@ function deduplicate(state: QueueState, message: OutgoingMessage, time: LeaderMi
     return present
   }
   window.successor = undefined
-  if (state.behaviour.hasEditions) {
+  if (state.level >= SINCE.editions) {
     const keepsTime = message.mode === 'replace' && message.flow === undefined && !state.isWaitingForChildren(slot)
     const due = keepsTime ? state.messages.dueOf(slot) : Math.min(message.due, latest)
     const isDated = keepsTime ? state.messages.has(slot, FLAG.dated) : message.isDated === true && due === message.due
@@ -275,7 +277,7 @@ function slotOf(kind: number, state: QueueState, id: number): number {
   if (kind !== QUEUE_COMMAND.move) return state.findHeld(id)
   const slot = state.find(id)
   // A flow cannot be rescheduled before its children are done.
-  return state.behaviour.tracksChildren && slot !== -1 && state.isWaitingForChildren(slot) ? -1 : slot
+  return state.level >= SINCE.trackedChildren && slot !== -1 && state.isWaitingForChildren(slot) ? -1 : slot
 }
 
 interface OnMessage extends Omit<Execution, 'mode'> {
@@ -317,7 +319,7 @@ function readMessageCommand(
       const due = timeOf(reader.u53(), state.calendar)
       return (slot) => {
         // The message would expire before it is due.
-        if (state.behaviour.isLossless && due > time && due >= state.messages.expires.get(slot))
+        if (state.level >= SINCE.losslessQueues && due > time && due >= state.messages.expires.get(slot))
           outcome.status = STATUS.conflict
         else state.move(slot, key === '' ? state.messages.keyOf(slot) : key, due, time)
       }
@@ -363,13 +365,13 @@ function readQueueCommand(
   switch (kind) {
     case QUEUE_COMMAND.configure:
     case QUEUE_COMMAND.confirm: {
-      const settings = decodeSettings(reader, state.behaviour.hasExtendedFormat, state.behaviour.limitsKeys)
+      const settings = decodeSettings(reader, state.level >= SINCE.extendedQueues, state.level >= SINCE.keyLimits)
       return () => (kind === QUEUE_COMMAND.confirm && state.hasRules ? 0 : configure(state, settings, time))
     }
     case QUEUE_COMMAND.pause: {
       const isPaused = reader.u8()
       if (isPaused > 1) throw malformed(`the pause of a queue must be 0 or 1, got ${isPaused}`)
-      const { freesKeys } = state.behaviour
+      const freesKeys = state.level >= LEVEL_0_6
       const key = freesKeys && reader.at < end ? reader.text(KEY_LIMIT_BYTES) : ''
       return () => {
         if (key === '') state.isPaused = isPaused === 1
@@ -409,7 +411,7 @@ function readQueueCommand(
 function configure(state: QueueState, settings: QueueRules, time: LeaderMicros): number {
   const changed = state.configure(settings)
   // Delete expired dead letters at once: the next definition may keep them for longer again.
-  if (state.behaviour.expiresOnConfigure) state.advance(time)
+  if (state.level >= SINCE.expiryOnConfigure) state.advance(time)
   return changed
 }
 

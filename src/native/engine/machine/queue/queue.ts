@@ -9,12 +9,13 @@ import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { encodeChildLost } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, STATUS } from '../../../format/command/command.ts'
 import { headerIn } from '../../../format/command/flow-parent.ts'
-import { FIRST_LEVEL, LEVEL_0_1, type Level } from '../../../format/command/level.ts'
+import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import { encodeArrive, QUEUE_COMMAND, QUEUE_QUERY, RESULT_MAP, resultKey } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
+import { limitAt, SINCE } from '../former/rules.ts'
 import { type Correction, dateOf } from '../table/calendar.ts'
 import type { HeldMessage, LargeMessage, QueueView } from '../table/leader-view.ts'
-import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import type { Piece, PieceStore } from '../table/pieces.ts'
 import {
   type Enqueued,
@@ -37,7 +38,6 @@ import {
 } from './answer.ts'
 import { type Died, noticeOf } from './death-notice.ts'
 import { type CommandExecution, type Execution, executeCommand, purge, sendMessage } from './execute.ts'
-import { behaviourAt } from './levels.ts'
 import { MemoryBodies } from './messages.ts'
 import { dropMessages } from './moved.ts'
 import type { LeaderNotices } from './order.ts'
@@ -196,7 +196,7 @@ export class QueueTable implements Table, QueueView {
    * Executes the changes that are due by now. The queues have their turns in the order of their names, so that ids do
    * not depend on the history of the heap.
    */
-  advance(time: LeaderMicros, level: Level = FIRST_LEVEL): void {
+  advance(time: LeaderMicros, level: Level): void {
     this.#context.level = level
     this.#uploads.advance(time)
     this.#context.removals.advance(time)
@@ -250,13 +250,13 @@ export class QueueTable implements Table, QueueView {
     this.#changed?.delete(name)
   }
 
-  enqueue(message: Enqueued, time: LeaderMicros, level: Level = FIRST_LEVEL): number {
+  enqueue(message: Enqueued, time: LeaderMicros, level: Level): number {
     this.#context.level = level
     const known = this.#queues.get(message.queue)
     const state = known ?? this.#create(message.queue)
     if (state === undefined) return 0
     // The next sender or consumer is told that the queue has no rules yet.
-    if (known === undefined) state.hasRules = !behaviourAt(level).firesWithoutRules
+    if (known === undefined) state.hasRules = level < SINCE.firingWithoutRules
     const outcome = { status: 0, revision: 0 }
     const replaced = findDeduplicated(state, message.replaces)
     if (replaced !== -1) state.finish(replaced, time, 'cancelled')
@@ -457,7 +457,7 @@ export class QueueTable implements Table, QueueView {
       if (reader.at !== end) throw malformed('an upload has bytes after its piece')
       checkPiece(offset, bytes.length)
       outcome.status = mode !== 'run' ? STATUS.unsupported : STATUS.ok
-      if (mode === 'run' && behaviourAt(level).softensLimits) this.#uploads.makeRoomFor(upload, time)
+      if (mode === 'run' && level >= SINCE.softLimits) this.#uploads.makeRoomFor(upload, time)
       if (mode === 'run' && !this.#uploads.add(upload, offset, bytes, time)) outcome.status = STATUS.full
       return
     }
@@ -477,7 +477,7 @@ export class QueueTable implements Table, QueueView {
       return
     }
     const state = known ?? new QueueState(name, this.#context)
-    if (known === undefined) state.hasRules = level < LEVEL_0_1
+    if (known === undefined) state.hasRules = level < SINCE.noticeOfRules
     const execution = this.#execution
     execution.mode = mode
     execution.time = time
@@ -486,11 +486,11 @@ export class QueueTable implements Table, QueueView {
     execution.source = source
     execution.count = count
     execution.excess = excess
-    const isPromised = mode === 'apply' && behaviourAt(level).softensLimits
-    const isCleanup = known === undefined && behaviourAt(level).softensLimits && CLEANUPS.has(kind)
+    const isPromised = mode === 'apply' && level >= SINCE.softLimits
+    const isCleanup = known === undefined && level >= SINCE.softLimits && CLEANUPS.has(kind)
     execution.hasRoom = known !== undefined || isPromised || isCleanup || this.#hasRoom
     if (!executeCommand(kind, state, reader, execution) || isCleanup) return
-    if (kind === QUEUE_COMMAND.configure && level < LEVEL_0_1) outcome.revision = 0
+    if (kind === QUEUE_COMMAND.configure && level < SINCE.noticeOfRules) outcome.revision = 0
     if (known === undefined) this.#queues.add(state)
     this.#settle(state, time)
     if (outcome.status === STATUS.ok && !state.hasRules && SENDS.has(kind)) outcome.status = STATUS.unruled

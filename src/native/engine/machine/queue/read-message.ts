@@ -4,11 +4,12 @@ import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import { CHILDREN_LIMIT, KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
 import { capped, type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
+import { LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import { readBody } from '../../../format/command/moved-message.ts'
 import { BOUNDED, DEDUPLICATION_MODES, oneOf, SPREAD, SUCCESSOR } from '../../../format/command/queue.ts'
+import { SINCE } from '../former/rules.ts'
 import { type CalendarState, timeOf } from '../table/calendar.ts'
 import { beginFlow, type Flow } from './flow.ts'
-import type { QueueBehaviour } from './levels.ts'
 import type { NewMessage } from './messages.ts'
 import { readPriority } from './snapshot.ts'
 
@@ -39,12 +40,11 @@ export function readMessage(
   reader: ByteReader,
   time: LeaderMicros,
   flow: Flow | undefined,
-  { behaviour, calendar }: { readonly behaviour: QueueBehaviour; readonly calendar: CalendarState },
+  { level, calendar }: { readonly level: Level; readonly calendar: CalendarState },
 ): OutgoingMessage {
-  const { hasExtendedFormat, hasOwnLimits, freesKeys } = behaviour
   const key = reader.text(KEY_LIMIT_BYTES)
   const flags = reader.u8()
-  if (flags > (freesKeys ? 31 : hasOwnLimits ? 15 : hasExtendedFormat ? 7 : 3))
+  if (flags > (level >= LEVEL_0_6 ? 31 : level >= SINCE.ownLimits ? 15 : level >= SINCE.extendedQueues ? 7 : 3))
     throw malformed(`a message has flags that this version does not know: ${flags}`)
   const priority = readPriority(reader)
   const due = reader.u53()

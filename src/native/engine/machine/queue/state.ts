@@ -13,9 +13,10 @@ import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { differing } from '../../../format/command/command.ts'
 import { headerIn, parentsIn } from '../../../format/command/flow-parent.ts'
-import { LEVEL_0_4, LEVEL_0_5, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
+import { LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import { ANNOUNCED_RESULT_BYTES, DEATHS, QUEUE_SETTINGS } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
+import { SINCE } from '../former/rules.ts'
 import type { CalendarState, Correction } from '../table/calendar.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import { Backlogs } from './backlogs.ts'
@@ -23,7 +24,6 @@ import type { Died } from './death-notice.ts'
 import { Windows } from './deduplication.ts'
 import { arrived, type Flow, flowNameOf, lost } from './flow.ts'
 import { IdList } from './ids.ts'
-import { behaviourAt, type QueueBehaviour } from './levels.ts'
 import { type BodyStore, FLAG, Messages, type NewMessage } from './messages.ts'
 import { DeliveryOrder, type LeaderNotices } from './order.ts'
 import { type ParentPorts, Parents } from './parents.ts'
@@ -151,9 +151,9 @@ export class QueueState implements QueueFacts {
     return this.#context.calendar
   }
 
-  /** The behaviour at the level of the entry that is being executed. */
-  get behaviour(): QueueBehaviour {
-    return behaviourAt(this.#context.level)
+  /** The level of the log entry that is being executed. */
+  get level(): Level {
+    return this.#context.level
   }
 
   get removals(): QueueContext['removals'] {
@@ -174,8 +174,8 @@ export class QueueState implements QueueFacts {
     const { order, keyConcurrency, keyRate, deadKeepMs } = this.settings
     const changed = this.hasRules ? differing(this.settings, settings, QUEUE_SETTINGS) : 0
     if (differing(this.settings, settings, RATES) !== 0) {
-      if (this.behaviour.keepsWindows) this.spent.adopt(settings)
-      else if (this.behaviour.storesRates) this.spent.clear()
+      if (this.level >= SINCE.keptWindows) this.spent.adopt(settings)
+      else if (this.level >= SINCE.storedRates) this.spent.clear()
     }
     this.settings = settings
     this.hasRules = true
@@ -201,7 +201,7 @@ export class QueueState implements QueueFacts {
   keepResult(id: number, until: LeaderMicros, value: Uint8Array, time: LeaderMicros): void {
     const dropped = this.results.add(id, until, value)
     if (dropped > 0) this.#context.limits.reached?.('results', this.name, dropped)
-    const travels = this.#context.level >= LEVEL_0_5 && value.length <= ANNOUNCED_RESULT_BYTES
+    const travels = this.level >= SINCE.announcedResults && value.length <= ANNOUNCED_RESULT_BYTES
     this.#context.announce(this.name, id, travels ? value : NO_BYTES, time)
   }
 
@@ -293,7 +293,8 @@ export class QueueState implements QueueFacts {
    */
   makeRoom(key: string, time: LeaderMicros): void {
     const { keys } = this.messages
-    const { separatesOverflow, limitsKeys } = this.behaviour
+    const separatesOverflow = this.level >= SINCE.separateOverflow
+    const limitsKeys = this.level >= SINCE.keyLimits
     let left = separatesOverflow ? DUE_LIMIT : 1
     for (; left > 0 && this.isKeyFull(key); left--) this.die(this.#byKey().oldestOf(keys.find(key)), 'overflow', time)
     for (; left > 0 && this.live.size >= this.settings.limit; left--)
@@ -308,7 +309,7 @@ export class QueueState implements QueueFacts {
     const isCancelled = end === 'cancelled'
     if (isCancelled) {
       this.order.revoke(slot)
-      if (this.behaviour.isLossless) this.removals.add(this.name, this.messages.idOf(slot), time)
+      if (this.level >= SINCE.losslessQueues) this.removals.add(this.name, this.messages.idOf(slot), time)
     } else {
       this.#spend(slot, time)
       this.#count('acknowledged')
@@ -318,7 +319,7 @@ export class QueueState implements QueueFacts {
     this.#remove(slot)
     if (successor === undefined) return
     if (!isCancelled) this.#follow(successor, time)
-    else if (this.behaviour.tracksChildren) this.#parents.tellRemoved(parentsIn(successor.body), 0)
+    else if (this.level >= SINCE.trackedChildren) this.#parents.tellRemoved(parentsIn(successor.body), 0)
   }
 
   /**
@@ -326,7 +327,7 @@ export class QueueState implements QueueFacts {
    * queue, which was full and dropped the handled one to make room. Returns false if there is no such dead letter.
    */
   finishDropped(edition: number): boolean {
-    const slot = this.behaviour.separatesOverflow ? this.dead.find(this.#editions.get(edition) ?? edition) : -1
+    const slot = this.level >= SINCE.separateOverflow ? this.dead.find(this.#editions.get(edition) ?? edition) : -1
     if (slot === -1) return false
     this.#tellParents(slot, false)
     this.#removeDead(slot)
@@ -361,7 +362,7 @@ export class QueueState implements QueueFacts {
    * a child of a flow, the flow now waits for message `id`.
    */
   adopt(id: number, body: Uint8Array): void {
-    const parents = this.behaviour.tracksChildren ? parentsIn(body) : []
+    const parents = this.level >= SINCE.trackedChildren ? parentsIn(body) : []
     if (parents.length === 0) return
     const slot = this.locate(id)
     if (slot === -1) {
@@ -387,7 +388,7 @@ export class QueueState implements QueueFacts {
     this.#count('failed')
     this.#spend(slot, time)
     this.#note(slot, error)
-    const own = this.behaviour.hasOwnLimits ? headerIn(messages.body(slot), MAX_ATTEMPTS_HEADER) : undefined
+    const own = this.level >= SINCE.ownLimits ? headerIn(messages.body(slot), MAX_ATTEMPTS_HEADER) : undefined
     if (attempts >= maxAttemptsOf(own, this.settings.maxAttempts)) this.die(slot, 'attempts', time)
     else this.#delay(slot, delay, time)
     return attempts
@@ -402,7 +403,7 @@ export class QueueState implements QueueFacts {
   #delay(slot: number, delay: number, time: LeaderMicros): void {
     const { messages } = this
     const isFree =
-      this.behaviour.letsFiringsPass &&
+      this.level >= SINCE.passingFirings &&
       isFiring(messages, slot) &&
       !this.#context.isOrdered(this.name, messages.keyOf(slot))
     const flags = delay === 0 ? 0 : isFree ? FLAG.delayed : FLAG.delayed | FLAG.retried
@@ -411,7 +412,7 @@ export class QueueState implements QueueFacts {
 
   reject(slot: number, reason: Death, error: Uint8Array, time: LeaderMicros): void {
     // The reason `rejected` means that a handler ran and failed.
-    if (this.behaviour.countsRejection && reason === 'rejected') {
+    if (this.level >= SINCE.countedRejections && reason === 'rejected') {
       this.messages.attempts.set(slot, this.messages.attempts.get(slot) + 1)
     }
     this.#count('failed')
@@ -423,7 +424,7 @@ export class QueueState implements QueueFacts {
   move(slot: number, key: string, due: LeaderMicros, time: LeaderMicros): void {
     this.order.revoke(slot)
     this.order.remove(slot)
-    if (this.behaviour.hasEditions) this.#renew(slot, time)
+    if (this.level >= SINCE.editions) this.#renew(slot, time)
     this.#backlogs?.remove(slot)
     this.messages.rename(slot, key)
     this.#backlogs?.add(slot)
@@ -447,9 +448,10 @@ export class QueueState implements QueueFacts {
     messages.detail(slot, { death: DEATHS.indexOf(reason) + 1, died: time })
     this.restoreDead(slot)
     if (reason === 'overflow') this.#context.limits.reached?.('overflow', this.name)
-    if (this.behaviour.isLossless) this.#context.reportDeath(this.name, { messages, slot, death: reason, time })
-    if (this.behaviour.tracksChildren) this.#parents.tellDead(this.#parents.of(slot), slot, reason)
-    const bounded = this.behaviour.separatesOverflow ? this.#surplus : this.dead
+    if (this.level >= SINCE.losslessQueues)
+      this.#context.reportDeath(this.name, { messages, slot, death: reason, time })
+    if (this.level >= SINCE.trackedChildren) this.#parents.tellDead(this.#parents.of(slot), slot, reason)
+    const bounded = this.level >= SINCE.separateOverflow ? this.#surplus : this.dead
     while (bounded.size > this.settings.limit) {
       this.forget(bounded.first(), time)
       this.dropped++
@@ -471,9 +473,9 @@ export class QueueState implements QueueFacts {
 
   /** Deletes a dead letter. Its deduplication id is free again: a duplicate would stand for work that never happens. */
   forget(slot: number, time: LeaderMicros): void {
-    if (this.behaviour.isLossless)
+    if (this.level >= SINCE.losslessQueues)
       this.windows.ended(this.messages.deduplication.get(slot), this.messages.idOf(slot), true)
-    if (this.behaviour.isLossless) this.removals.add(this.name, this.messages.idOf(slot), time)
+    if (this.level >= SINCE.losslessQueues) this.removals.add(this.name, this.messages.idOf(slot), time)
     this.#tellParents(slot, true)
     this.#removeDead(slot)
     this.#remove(slot)
@@ -493,7 +495,7 @@ export class QueueState implements QueueFacts {
     const deduplication = messages.deduplication.get(slot)
     this.#removeDead(slot)
     // Open the deduplication window again, for as long as the message exists.
-    if (this.behaviour.hasExactWindows && deduplication !== '' && this.windows.get(deduplication) === undefined)
+    if (this.level >= SINCE.exactWindows && deduplication !== '' && this.windows.get(deduplication) === undefined)
       this.windows.open(deduplication, id, NEVER)
     messages.detail(slot, { death: 0, died: 0 })
     messages.attempts.set(slot, 0)
@@ -512,7 +514,7 @@ export class QueueState implements QueueFacts {
       else if (messages.expires.get(slot) <= time) this.die(slot, 'expired', time)
       else this.#shift(slot, messages.dueOf(slot), 0)
     }
-    this.windows.advance(time, (id) => this.behaviour.hasExactWindows && this.live.find(id) !== -1)
+    this.windows.advance(time, (id) => this.level >= SINCE.exactWindows && this.live.find(id) !== -1)
     this.results.advance(time)
     this.spent.advance(time)
     this.holds.advance(time)
@@ -534,12 +536,12 @@ export class QueueState implements QueueFacts {
 
   #flagsOf({ due, isDated }: Pick<NewMessage, 'due' | 'isDated'>, time: LeaderMicros): number {
     if (due <= time) return 0
-    return isDated === true && this.#context.level >= LEVEL_0_4 ? FLAG.delayed | FLAG.dated : FLAG.delayed
+    return isDated === true && this.level >= SINCE.datedDelays ? FLAG.delayed | FLAG.dated : FLAG.delayed
   }
 
   /** Deletes a dead letter whose time is over. From level 7 on, a queue without a `retention` keeps them all instead. */
   #outlive(slot: number, time: LeaderMicros): void {
-    if (this.#context.level < LEVEL_0_6 || this.settings.deadKeepMs !== OMITTED.deadKeepMs) this.forget(slot, time)
+    if (this.level < LEVEL_0_6 || this.settings.deadKeepMs !== OMITTED.deadKeepMs) this.forget(slot, time)
     else {
       this.settings = { ...this.settings, deadKeepMs: Number.POSITIVE_INFINITY }
       for (const dead of this.dead.slots()) this.#keepDead(dead)
@@ -593,7 +595,7 @@ export class QueueState implements QueueFacts {
   }
 
   #tellParents(slot: number, isRemoved: boolean): void {
-    if (!this.behaviour.tracksChildren) return
+    if (this.level < SINCE.trackedChildren) return
     if (isRemoved) this.#parents.tellRemoved(this.#parents.of(slot), this.messages.idOf(slot))
     else this.#parents.tellDone(slot)
   }
@@ -609,9 +611,9 @@ export class QueueState implements QueueFacts {
   /** Counts a settled delivery towards rate limits. */
   #spend(slot: number, time: LeaderMicros): void {
     const { rate, ratePeriodMs, keyRate, keyRatePeriodMs } = this.settings
-    if ((rate === NEVER && keyRate === NEVER) || !this.behaviour.storesRates) return
+    if ((rate === NEVER && keyRate === NEVER) || this.level < SINCE.storedRates) return
     const key = this.messages.keyOf(slot)
-    const how = this.behaviour.storesWindows ? 'count' : 'spend'
+    const how = this.level >= SINCE.storedWindows ? 'count' : 'spend'
     if (rate !== NEVER) this.spent[how]('', time, rate, ratePeriodMs * 1000)
     if (keyRate !== NEVER && key !== '') this.spent[how](key, time, keyRate, keyRatePeriodMs * 1000)
   }

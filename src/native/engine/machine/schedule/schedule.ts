@@ -5,7 +5,13 @@ import { decodeHeaders, encodeHeaders } from '../../../../base/binary/headers.ts
 import { Heap } from '../../../../base/collection/heap.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
-import { FIRING_HEADER, JUST_PASSED_MICROS, PLAN_LIMIT, PUNCTUAL_MICROS } from '../../../../contract/model/rules.ts'
+import {
+  FIRING_HEADER,
+  GRACE_MICROS,
+  JUST_PASSED_MICROS,
+  PLAN_LIMIT,
+  PUNCTUAL_MICROS,
+} from '../../../../contract/model/rules.ts'
 import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
 import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
@@ -19,13 +25,13 @@ import {
   type ScheduleStatus,
   scheduleKey,
 } from '../../../format/command/schedule.ts'
+import { SINCE } from '../former/rules.ts'
 import type { Correction } from '../table/calendar.ts'
 import type { ScheduleView, UnplannedSchedule } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { beginAnswer, setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { OF_THE_PAST, Schedule } from './entry.ts'
-import { behaviourAt, type ScheduleBehaviour } from './levels.ts'
 
 const VERSION = 1
 /** The format of a schedule with fields that version 0.1.0 does not know. */
@@ -34,6 +40,8 @@ const MOST_PAGE_ENTRIES = 1000
 const MOST_PAGE_BYTES = 1024 * 1024
 /** The approximate size of a schedule's status without its variable fields. */
 const STATUS_BYTES = 256
+/** The id of a firing is a deduplication id, whose length is limited too. Up to 17 bytes follow the schedule's id in it. */
+const ID_LIMIT_BYTES: number = KEY_LIMIT_BYTES - 17
 
 interface Firing {
   readonly time: LeaderMicros
@@ -111,9 +119,9 @@ export class ScheduleTable implements Table, ScheduleView {
     return this.#schedules.get(scheduleKey(queue, id))?.definition.overlap === 'ordered'
   }
 
-  advance(time: LeaderMicros, level: Level = FIRST_LEVEL): void {
+  advance(time: LeaderMicros, level: Level): void {
     this.#level = level
-    this.#fireAll(this.#takeDue(time), time, this.#behaviour.grace)
+    this.#fireAll(this.#takeDue(time), time, level >= SINCE.lateFirings ? GRACE_MICROS : PUNCTUAL_MICROS)
   }
 
   /**
@@ -173,16 +181,12 @@ export class ScheduleTable implements Table, ScheduleView {
   #fireAll(due: Schedule[], time: LeaderMicros, grace: LeaderMicros): void {
     const firings: Firing[] = []
     for (const schedule of due) {
-      if (this.#behaviour.catchesUp && schedule.fallBehind(time, grace)) continue
+      if (this.#level >= SINCE.catchingUp && schedule.fallBehind(time, grace)) continue
       for (const at of schedule.takeDue(time, grace)) firings.push({ time: at, schedule })
     }
     firings.sort((a, b) => a.time - b.time || compareKeys(a.schedule.key, b.schedule.key))
     for (const firing of firings) this.#fire(firing, time)
     for (const schedule of due.sort((a, b) => compareKeys(a.key, b.key))) this.#place(schedule, time)
-  }
-
-  get #behaviour(): ScheduleBehaviour {
-    return behaviourAt(this.#level)
   }
 
   freeze(): FrozenTable {
@@ -216,24 +220,24 @@ export class ScheduleTable implements Table, ScheduleView {
   #set({ kind, reader, end, time, outcome }: Task): void {
     const overlap = kind === SCHEDULE_COMMAND.schedulePut ? decodeOverlap(reader) : undefined
     const queue = readQueue(reader)
-    const id = reader.text(this.#behaviour.idLimitBytes)
+    const id = reader.text(this.#level >= SINCE.shortScheduleIds ? ID_LIMIT_BYTES : KEY_LIMIT_BYTES)
     const definition = decodeDefinition(reader, overlap)
     expectEnd(reader, end)
     const present = this.#schedules.get(scheduleKey(queue, id))
     setOutcome(outcome, STATUS.ok, present?.generation)
     if (present?.isDefinedAs(definition)) return
-    const ended = this.#behaviour.keepsEnded ? this.#ended.size : 0
+    const ended = this.#level >= SINCE.endedSchedules ? this.#ended.size : 0
     if (present === undefined && this.#schedules.size - ended >= this.#limits.schedules) {
       outcome.status = STATUS.full
       return
     }
     const schedule = present ?? this.#add(new Schedule(queue, id, definition))
     const generation = this.#services.revise(time)
-    const goesOn = this.#behaviour.tracksPassedTimes && present?.adjust(definition, generation, time)
+    const goesOn = this.#level >= SINCE.passedTimes && present?.adjust(definition, generation, time)
     if (!goesOn) {
       schedule.define(definition)
       schedule.begin(generation, time)
-      if (this.#behaviour.tracksPassedTimes) schedule.skipPast(time)
+      if (this.#level >= SINCE.passedTimes) schedule.skipPast(time)
     }
     this.#place(schedule, time)
     outcome.revision = schedule.generation
@@ -262,13 +266,13 @@ export class ScheduleTable implements Table, ScheduleView {
     expectEnd(reader, end)
     if (paused > 1) throw malformed(`the pause of a schedule must be 0 or 1, got ${paused}`)
     setOutcome(outcome, schedule === undefined ? STATUS.absent : STATUS.ok, schedule?.generation)
-    if (schedule === undefined || (schedule.ended > 0 && !this.#behaviour.keepsEnded)) return
+    if (schedule === undefined || (schedule.ended > 0 && this.#level < SINCE.endedSchedules)) return
     schedule.isPaused = paused === 1
     this.version++
     // An ended schedule can be paused too: if it gets new times, it fires only after it was resumed.
     if (schedule.ended > 0) return
     // When the schedule is resumed, the times that passed during the pause are due. The option `missed` decides which of them fire.
-    if (this.#behaviour.tracksPassedTimes && schedule.nextAt <= time) this.#fireAll([schedule], time, PUNCTUAL_MICROS)
+    if (this.#level >= SINCE.passedTimes && schedule.nextAt <= time) this.#fireAll([schedule], time, PUNCTUAL_MICROS)
     else this.#place(schedule, time)
   }
 
@@ -314,7 +318,7 @@ export class ScheduleTable implements Table, ScheduleView {
     schedule.ended = this.#services.revise(time)
     schedule.endedEntry = this.#ended.add(schedule, schedule.ended)
     // Keep recently ended schedules: one that is set again must be recognised, or it would fire twice.
-    const through = this.#behaviour.keepsEnded ? time - 2 * JUST_PASSED_MICROS : NEVER
+    const through = this.#level >= SINCE.endedSchedules ? time - 2 * JUST_PASSED_MICROS : NEVER
     while (this.#ended.size > this.#limits.endedSchedules && this.#ended.lowest <= through) {
       const oldest = this.#ended.peek()
       if (oldest === undefined) return

@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { type BundleHead, bodiesOfBundle } from '../../../format/command/bundle.ts'
 import { type CommandHead, isCommitted, type Outcome, STATUS } from '../../../format/command/command.ts'
-import type { ShardSession } from './session.ts'
+import type { ShardSession } from '../table/session.ts'
 
 export interface BundleRun extends BundleHead {
   readonly head: CommandHead

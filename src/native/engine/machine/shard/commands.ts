@@ -1,35 +1,23 @@
-/** The table of a shard's commands: the first level of each kind, and its handler. */
+/** The table of a shard's commands: the handler of each kind, and the first level of a new one. */
 
 import type { ByteReader } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { BINDING_COMMAND } from '../../../format/command/binding.ts'
 import { COMMAND, expectEnd, isCommitted, RESOLUTIONS, STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { hasLifetime, KEY_COMMAND } from '../../../format/command/key.ts'
-import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import {
-  FIRST_LEVEL,
-  LEVEL_0_1,
-  LEVEL_0_2,
-  LEVEL_0_3,
-  LEVEL_0_4,
-  LEVEL_0_5,
-  LEVEL_0_6,
-  type Level,
-} from '../../../format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
 import { MIGRATION_COMMAND } from '../../../format/command/migration.ts'
-import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { readRestore } from '../../../format/command/restore.ts'
-import { SCHEDULE_COMMAND } from '../../../format/command/schedule.ts'
 import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
+import { firstLevelOf } from '../former/commands.ts'
 import { runLoad, runPause } from '../migration/load.ts'
+import { laneNameOf } from '../table/lane.ts'
 import type { Executor } from '../table/on-calendar.ts'
 import { setOutcome } from '../table/reply.ts'
 import { TABLE, type Task, tableOf } from '../table/table.ts'
-import { laneNameOf } from './outbox.ts'
 import type { ShardRestore } from './restore.ts'
 import type { ShardSessions } from './sessions.ts'
 import { type Tables, UNKNOWN_TABLE } from './tables.ts'
@@ -54,7 +42,7 @@ export interface ShardParts {
 }
 
 type Handler = (task: ShardTask, tables: Tables, shard: ShardParts) => void
-type Row = readonly [kinds: number | readonly number[], firstLevel: Level, handler: Handler]
+type Row = readonly [kinds: number | readonly number[], handler: Handler, firstLevel?: Level]
 
 const KINDS: readonly number[] = Array.from({ length: 256 }, (_, kind) => kind)
 
@@ -64,71 +52,44 @@ const inTable: Handler = (task, tables) => tables.of(task.kind).run(task)
 const notAlone: Handler = (task) => UNKNOWN_TABLE.run(task)
 
 /**
- * An entry below the first level of a command answers it with `unsupported`. A kind without a row has the first level,
- * and goes to the table of its type. A later row replaces an earlier one.
+ * A kind without a row goes to the table of its type. An entry below the first level of a command answers it with
+ * `unsupported`. `former/commands.ts` has the first levels of the commands that all new entries have.
  */
 const COMMANDS: readonly Row[] = [
-  [COMMAND.resolve, FIRST_LEVEL, resolve],
-  [COMMAND.transaction, FIRST_LEVEL, transact],
-  [COMMAND.refuse, FIRST_LEVEL, ({ outcome }) => setOutcome(outcome, STATUS.fenced)],
-  [COMMAND.relay, FIRST_LEVEL, runRelayed],
-  [COMMAND.endSession, LEVEL_0_2, endSession],
-  [COMMAND.carry, LEVEL_0_2, runCarried],
-  [COMMAND.restore, LEVEL_0_2, restorePart],
-  [COMMAND.bundle, LEVEL_0_3, notAlone],
-  [COMMAND.skip, LEVEL_0_4, (task, _, { restore }) => restore.skip(task)],
+  [COMMAND.resolve, resolve],
+  [COMMAND.transaction, transact],
+  [COMMAND.refuse, ({ outcome }) => setOutcome(outcome, STATUS.fenced)],
+  [COMMAND.relay, (task, { outbox }, { runForeign }) => outbox.formerInbox.run(task, runForeign)],
+  [COMMAND.endSession, endSession],
+  [COMMAND.carry, runCarried],
+  [COMMAND.restore, restorePart],
+  [COMMAND.bundle, notAlone],
+  [COMMAND.skip, (task, _, { restore }) => restore.skip(task)],
 
-  [COMMAND.set, FIRST_LEVEL, set],
-  [COMMAND.delete, FIRST_LEVEL, deleteKey],
-  [COMMAND.splice, LEVEL_0_2, splice],
-  [COMMAND.clear, LEVEL_0_2, (task, { keyValue }) => keyValue.clear(task)],
-  [COMMAND.expect, LEVEL_0_2, notAlone],
-  [COMMAND.expectRange, LEVEL_0_4, notAlone],
-  [KINDS.filter(hasLifetime), LEVEL_0_3, (task, { keyValue }) => keyValue.operate(task)],
-  [KEY_COMMAND.evict, LEVEL_0_3, (task, { keyValue }) => keyValue.dropKeys(task)],
-  [[MARK_COMMAND.mark, MARK_COMMAND.convey], LEVEL_0_3, inTable],
-  [MARK_COMMAND.conveySince, LEVEL_0_4, inTable],
-  [MARK_COMMAND.expectStep, LEVEL_0_4, notAlone],
+  [COMMAND.set, set],
+  [COMMAND.delete, deleteKey],
+  [COMMAND.splice, splice],
+  [COMMAND.clear, (task, { keyValue }) => keyValue.clear(task)],
+  [[COMMAND.expect, COMMAND.expectRange, MARK_COMMAND.expectStep], notAlone],
+  [KINDS.filter(hasLifetime), (task, { keyValue }) => keyValue.operate(task)],
+  [KEY_COMMAND.evict, (task, { keyValue }) => keyValue.dropKeys(task)],
 
-  [[QUEUE_COMMAND.queueDelete, QUEUE_COMMAND.confirm], LEVEL_0_1, inTable],
-  [[QUEUE_COMMAND.startFlow, QUEUE_COMMAND.childLost], LEVEL_0_2, inTable],
-  [[QUEUE_COMMAND.postpone, QUEUE_COMMAND.discard, QUEUE_COMMAND.forget], LEVEL_0_2, inTable],
-  [[QUEUE_COMMAND.sendAll, QUEUE_COMMAND.acknowledgeAll], LEVEL_0_2, inTable],
-  [[QUEUE_COMMAND.purgeKey, QUEUE_COMMAND.hold], LEVEL_0_5, inTable],
+  [[TOPIC_COMMAND.committed, TOPIC_COMMAND.trim], inTable, LEVEL_0_6],
 
-  [[TOPIC_COMMAND.topicDelete, TOPIC_COMMAND.topicConfirm], LEVEL_0_1, inTable],
-  [[TOPIC_COMMAND.groupKeep, TOPIC_COMMAND.groupDelete], LEVEL_0_2, inTable],
-  [TOPIC_COMMAND.withdraw, LEVEL_0_4, inTable],
-  [[TOPIC_COMMAND.committed, TOPIC_COMMAND.trim], LEVEL_0_6, inTable],
+  [INTERVAL_COMMAND.seal, seal],
+  [INTERVAL_COMMAND.take, take],
+  [INTERVAL_COMMAND.sessions, (task, { intervals }, shard) => intervals.adopt(task, shard.sessions().dated)],
 
-  [LEASE_COMMAND.leaseRemaining, LEVEL_0_2, inTable],
-  [Object.values(BINDING_COMMAND), LEVEL_0_3, inTable],
-  [LEASE_COMMAND.ephemeral, LEVEL_0_4, inTable],
-
-  [SCHEDULE_COMMAND.schedulePut, LEVEL_0_2, inTable],
-
-  [Object.values(INTENT_COMMAND), LEVEL_0_3, inTable],
-
-  [Object.values(INTERVAL_COMMAND), LEVEL_0_2, inTable],
-  [INTERVAL_COMMAND.seal, LEVEL_0_2, seal],
-  [INTERVAL_COMMAND.take, LEVEL_0_2, take],
-  // Released versions execute this command at every level.
-  [
-    INTERVAL_COMMAND.sessions,
-    FIRST_LEVEL,
-    (task, { intervals }, shard) => intervals.adopt(task, shard.sessions().dated),
-  ],
-
-  [MIGRATION_COMMAND.mark, LEVEL_0_3, (task, { migration }) => migration.run(task)],
-  [MIGRATION_COMMAND.load, LEVEL_0_3, (task, tables, { run }) => runLoad(tables, task, run)],
-  [MIGRATION_COMMAND.pause, LEVEL_0_4, (task, tables, { run }) => runPause(tables, task, run)],
+  [MIGRATION_COMMAND.mark, (task, { migration }) => migration.run(task)],
+  [MIGRATION_COMMAND.load, (task, tables, { run }) => runLoad(tables, task, run)],
+  [MIGRATION_COMMAND.pause, (task, tables, { run }) => runPause(tables, task, run)],
 ]
 
 const ROW_OF_KIND: readonly (Row | undefined)[] = KINDS.map((kind) =>
-  COMMANDS.findLast(([kinds]) => [kinds].flat().includes(kind)),
+  COMMANDS.find(([kinds]) => [kinds].flat().includes(kind)),
 )
-const FIRST_LEVELS: readonly Level[] = ROW_OF_KIND.map((row) => row?.[1] ?? FIRST_LEVEL)
-const HANDLERS: readonly Handler[] = ROW_OF_KIND.map((row) => row?.[2] ?? inTable)
+const FIRST_LEVELS: readonly Level[] = ROW_OF_KIND.map((row, kind) => row?.[2] ?? firstLevelOf(kind))
+const HANDLERS: readonly Handler[] = ROW_OF_KIND.map((row) => row?.[1] ?? inTable)
 
 /** Whether entries of this level have this kind of command. */
 export function hasCommand(level: Level, kind: number): boolean {
@@ -228,25 +189,6 @@ function seal(task: Task, { intents, intervals }: Tables, shard: ShardParts): vo
 /** Takes an interval, and with it the time of its last owner, whose clock may be ahead. */
 function take(task: ShardTask, { intervals }: Tables, shard: ShardParts): void {
   task.time = shard.reach(intervals.take(task))
-}
-
-/** Executes a command from the outbox of a shard whose log entries are below level 3; see `OutboxTable`. */
-function runRelayed(task: ShardTask, { outbox }: Tables, { runForeign }: ShardParts): void {
-  const { reader, end, outcome } = task
-  const shard = reader.u32()
-  const sequence = reader.u53()
-  const kind = reader.u8()
-  const source = { shard, name: laneNameOf(kind, reader) }
-  task.source = shard
-  const next = outbox.nextOf(source)
-  if (sequence !== next || outbox.exceedsLimit(source)) {
-    setOutcome(outcome, sequence < next ? STATUS.duplicate : STATUS.conflict, next)
-    return
-  }
-  runForeign(kind, reader, end)
-  if (outcome.status === STATUS.full) return
-  outbox.admit(source)
-  setOutcome(outcome, STATUS.ok, sequence)
 }
 
 /** Executes a command from the outbox of another shard, once and in the order of its lane; see `Inbox`. */

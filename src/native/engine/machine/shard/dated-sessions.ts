@@ -3,7 +3,7 @@
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type CommandHead, FIRST_DATED, type Outcome, STATUS, sequenceAt } from '../../../format/command/command.ts'
 import type { Predecessor } from '../../../format/command/predecessor.ts'
-import { SESSION_IDLE_MICROS, SESSION_WINDOW, ShardSession, TOUCH_MICROS } from './session.ts'
+import { SESSION_IDLE_MICROS, SESSION_WINDOW, ShardSession, TOUCH_MICROS } from '../table/session.ts'
 
 /** How far the clock of a client may be ahead. Beyond that, the client is refused, and told the time. */
 const AHEAD_MICROS: LeaderMicros = 3_600_000_000

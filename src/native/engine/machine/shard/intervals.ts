@@ -32,10 +32,10 @@ import {
   writeHandover,
 } from '../../../format/command/interval.ts'
 import { isKeyed, KEY_COMMAND, readUsageQuery } from '../../../format/command/key.ts'
-import { LEVEL_0_4 } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
 import { readHeldRanges } from '../../../format/command/range.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
+import { SINCE } from '../former/rules.ts'
 import { shiftBetween } from '../table/calendar.ts'
 import type { IntervalView, SealedInterval } from '../table/leader-view.ts'
 import { setOutcome } from '../table/reply.ts'
@@ -141,8 +141,8 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   take(task: Task): LeaderMicros {
     const reached = this.#takesNext(task) ? this.#take(task) : undefined
     if (task.outcome.status === STATUS.ok) expectEnd(task.reader, task.end)
-    // Below level 5, the revision stands for the time of the old shard.
-    const fallback = task.level < LEVEL_0_4 || task.outcome.status === STATUS.ok ? this.keyValue.revision : 0
+    // In old entries, the revision stands for the time of the old shard.
+    const fallback = task.level < SINCE.handedTime || task.outcome.status === STATUS.ok ? this.keyValue.revision : 0
     return this.keyValue.expires ? (reached ?? fallback) : 0
   }
 

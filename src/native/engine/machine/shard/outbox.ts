@@ -6,10 +6,11 @@ import { Ring } from '../../../../base/collection/ring.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { ANONYMOUS, COMMAND, encodeHead, expectEnd, STATUS } from '../../../format/command/command.ts'
-import { INTENT_COMMAND } from '../../../format/command/intent.ts'
-import { FIRST_LEVEL, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import type { Level } from '../../../format/command/level.ts'
 import type { Part } from '../../../format/command/transaction.ts'
+import { FormerInbox } from '../former/relay.ts'
+import { SINCE } from '../former/rules.ts'
+import { keyOf, laneNameOf, RANGE_LANE } from '../table/lane.ts'
 import type { Lane, OutboxView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { setOutcome } from '../table/reply.ts'
@@ -34,8 +35,6 @@ export const FIRST_SHARED: number = 2 ** 40
 /** The latest time that becomes a sequence, so that sequences stay safe integers. */
 const LATEST_SHARED: number = 2 ** 52
 
-/** The lane that ends intents in a range shard. A restored cluster has other range shards, so it drops this lane. */
-const RANGE_LANE = '\0range'
 const NO_LANE: Lane = { shard: 0, name: '' }
 /** The number that stands for all shards for which nothing is pending. */
 const EVERY_OTHER = -1
@@ -62,8 +61,7 @@ interface OpenLane extends Lane {
  *   Commands of the machine itself cannot be emitted.
  * - `carry` `[source shard u32, settled u53, sequence u53, previous u53, kind u8, body]`: the target executes a command
  *   once everything before it on its lane has been executed: see `Inbox`.
- * - `relay` `[source shard u32, sequence u53, kind u8, body]`: the same below level 3, where each lane counted on its
- *   own from 1 and was never forgotten. The target executes a command when its sequence is the next of its lane.
+ * - `relay`: the same for a command that an old entry has emitted: see `FormerInbox`.
  * - `relayed` `[target shard u32, name text, sequence u53]`: the target has executed everything up to there, so the
  *   outbox drops it.
  *
@@ -89,8 +87,7 @@ export class OutboxTable implements Table, OutboxView {
   readonly #waiting: Set<OpenLane> = new Set()
   /** The lanes that have got commands since the last `takeFilled`. */
   readonly #filled: Set<OpenLane> = new Set()
-  /** The next sequence of each incoming lane, for commands from shards whose log entries are below level 3. */
-  readonly #sources: Map<string, number> = new Map()
+  readonly formerInbox: FormerInbox
   readonly inbox: Inbox
   /** The last number of the sequence that all lanes share in log entries from level 3 on; 0 before the first. */
   #emitted = 0
@@ -108,24 +105,7 @@ export class OutboxTable implements Table, OutboxView {
   constructor(limits: MachineLimits = MACHINE_LIMITS) {
     this.#limits = limits
     this.inbox = new Inbox(limits.lanesReceived)
-  }
-
-  /**
-   * Returns the sequence number of the next command to execute on this lane (the commands of one shard for one queue or
-   * topic).
-   */
-  nextOf(source: Lane): number {
-    return this.#sources.get(keyOf(source)) ?? 1
-  }
-
-  /** Counts the next command of this lane as executed. */
-  admit(source: Lane): void {
-    this.#sources.set(keyOf(source), this.nextOf(source) + 1)
-  }
-
-  /** Whether this lane is new, and the shard already remembers as many lanes as its limit allows. */
-  exceedsLimit(source: Lane): boolean {
-    return this.#sources.size >= this.#limits.lanesReceived && !this.#sources.has(keyOf(source))
+    this.formerInbox = new FormerInbox(limits.lanesReceived)
   }
 
   /** A sequence that no emitted command exceeds. */
@@ -191,7 +171,7 @@ export class OutboxTable implements Table, OutboxView {
     expectEnd(reader, end)
     const sent = this.#lanes.get(keyOf(lane))
     setOutcome(outcome, this.#drop(sent, sequence) ? STATUS.ok : STATUS.absent, sequence)
-    if (sent?.pending.length === 0 && task.level >= LEVEL_0_2) this.#forget(sent)
+    if (sent?.pending.length === 0 && task.level >= SINCE.sharedSequences) this.#forget(sent)
   }
 
   check({ kind, reader, end, outcome, level }: Task): void {
@@ -204,12 +184,12 @@ export class OutboxTable implements Table, OutboxView {
     if (tableOf(inner) === TABLE.machine) return
     const name = laneNameOf(inner, new ByteReader(reader.bytes, reader.at, end))
     const lane = this.#lanes.get(keyOf({ shard, name }))
-    if (name === '' && level >= LEVEL_0_2) {
+    if (name === '' && level >= SINCE.roomForResults) {
       outcome.status = this.#hasRoom(lane, 1) ? STATUS.ok : STATUS.full
       return
     }
     const isFull = this.#count >= this.#limits.pending || this.#bytes >= this.#limits.pendingBytes
-    const lanes = level >= LEVEL_0_2 ? this.#waiting : this.#lanes
+    const lanes = level >= SINCE.sharedSequences ? this.#waiting : this.#lanes
     const hasRoom = lane === undefined ? lanes.size < this.#limits.lanes : this.#hasRoom(lane, LANE_SHARE)
     outcome.status = isFull || !hasRoom ? STATUS.full : STATUS.ok
   }
@@ -221,7 +201,7 @@ export class OutboxTable implements Table, OutboxView {
   }
 
   /** Emits a command of a table even if there is no room, because the table has already changed its state. */
-  emit(shard: number, { kind, encode }: Part, level: Level = FIRST_LEVEL): void {
+  emit(shard: number, { kind, encode }: Part, level: Level): void {
     const writer = this.#scratch
     writer.u8(kind)
     encode(writer)
@@ -235,15 +215,15 @@ export class OutboxTable implements Table, OutboxView {
    */
   #emit(shard: number, command: Uint8Array, level: Level): number {
     // Log entries below level 3 kept empty lanes because each counted its own sequences. Now all lanes share one count.
-    if (level >= LEVEL_0_2 && this.#emitted === 0) {
+    if (level >= SINCE.sharedSequences && this.#emitted === 0) {
       for (const each of this.#lanes.values()) if (each.pending.length === 0) this.#forget(each)
     }
     const lane = this.#laneOf({
       shard,
       name: laneNameOf(required(command[0], 'the kind of a command'), new ByteReader(command, 1)),
     })
-    const isShared = level >= LEVEL_0_2
-    const above = level >= LEVEL_0_3 ? Math.min(this.time, LATEST_SHARED) : 0
+    const isShared = level >= SINCE.sharedSequences
+    const above = level >= SINCE.timedSequences ? Math.min(this.time, LATEST_SHARED) : 0
     const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED, above) + 1 : lane.next++
     const writer = command.length < SHORT_BYTES ? this.#scratch : new ByteWriter(16 + command.length)
     writer.u53(sequence)
@@ -278,7 +258,7 @@ export class OutboxTable implements Table, OutboxView {
     const received = Array.from(this.inbox.records(), ([lane, shard, sequence]) => {
       return [lane === undefined ? RECORD.settled : RECORD.received, lane ?? { shard, name: '' }, sequence] as const
     })
-    const sources = [...this.#sources]
+    const sources = Array.from(this.formerInbox.lanes, ({ lane, next }) => [RECORD.source, lane, next] as const)
     return { sections: () => encodeSections(lanes, sources, [...shared, ...received]), release(): void {} }
   }
 
@@ -291,7 +271,7 @@ export class OutboxTable implements Table, OutboxView {
       if (renewal !== undefined && lane.name === RANGE_LANE) skipRecord(record, section)
       else if (record === RECORD.lane) this.#laneOf(lane).next = section.u53()
       else if (record === RECORD.pending) this.#load(this.#laneOf(lane), section.blob().slice())
-      else if (record === RECORD.source) this.#sources.set(keyOf(lane), section.u53())
+      else if (record === RECORD.source) this.formerInbox.expect(lane, section.u53())
       else if (record === RECORD.emitted) this.#emitted = section.u53()
       else if (record === RECORD.settled) this.inbox.settle(lane.shard, section.u53())
       else if (record === RECORD.received) this.inbox.admit(lane, section.u53())
@@ -367,27 +347,6 @@ function isShared({ sequence }: Pending): boolean {
   return sequence > FIRST_SHARED
 }
 
-function keyOf({ shard, name }: Lane): string {
-  return `${shard} ${name}`
-}
-
-/**
- * Returns the name of the queue or topic that a command is for, which is the first field of the command's body. Returns
- * `''` for other commands, and for those that tell a flow how its children have ended: they empty a queue and so must
- * not wait for a full one. Does not move the reader.
- */
-export function laneNameOf(kind: number, reader: ByteReader): string {
-  if (kind === INTENT_COMMAND.finish || kind === INTENT_COMMAND.sweep)
-    return reader.bytes[reader.at] === 1 ? RANGE_LANE : ''
-  const table = tableOf(kind)
-  const isOfChild = kind === QUEUE_COMMAND.arrive || kind === QUEUE_COMMAND.childLost
-  if ((table !== TABLE.queue && table !== TABLE.topic) || isOfChild) return ''
-  const { at } = reader
-  const name = reader.text(KEY_LIMIT_BYTES)
-  reader.at = at
-  return name
-}
-
 interface FrozenLane extends Lane {
   readonly next: number
   readonly pending: readonly Pending[]
@@ -397,12 +356,12 @@ type LaneRecord = readonly [record: number, lane: Lane, content: number | Uint8A
 
 function* encodeSections(
   lanes: readonly FrozenLane[],
-  sources: readonly (readonly [string, number])[],
+  sources: readonly LaneRecord[],
   shared: readonly LaneRecord[],
 ): Generator<Uint8Array> {
   const writer = new ByteWriter()
   const version = shared.length > 0 ? SHARED_VERSION : VERSION
-  for (const [record, { shard, name }, content] of [...records(lanes, sources), ...shared]) {
+  for (const [record, { shard, name }, content] of [...records(lanes), ...sources, ...shared]) {
     if (writer.length > 0 && writer.length + name.length * 3 + contentLength(content) > FULL_BYTES) yield writer.copy()
     if (writer.length === 0) writer.u8(version)
     writer.u8(record)
@@ -414,17 +373,10 @@ function* encodeSections(
   if (writer.length > 0) yield writer.copy()
 }
 
-function* records(
-  lanes: readonly FrozenLane[],
-  sources: readonly (readonly [string, number])[],
-): Generator<LaneRecord> {
+function* records(lanes: readonly FrozenLane[]): Generator<LaneRecord> {
   for (const lane of lanes) {
     yield [RECORD.lane, lane, lane.next]
     for (const { body } of lane.pending) yield [RECORD.pending, lane, body]
-  }
-  for (const [key, next] of sources) {
-    const space = key.indexOf(' ')
-    yield [RECORD.source, { shard: Number(key.slice(0, space)), name: key.slice(space + 1) }, next]
   }
 }
 
@@ -492,7 +444,7 @@ export class Inbox {
   isNext(
     lane: Lane,
     { sequence, previous }: { readonly sequence: number; readonly previous: number },
-    level: Level = FIRST_LEVEL,
+    level: Level,
   ): boolean {
     const last = this.lastOf(lane)
     const lanes = this.#senders.get(lane.shard)?.lanes
@@ -500,7 +452,7 @@ export class Inbox {
     // The limit of lanes does not apply to the lane without a name, whose commands empty queues.
     if (!isKnown && lane.name !== '' && (lanes?.size ?? 0) >= this.#limit) return false
     // After `troupe recover`, one of the two shards may lack the previous command for good.
-    const settled = level >= LEVEL_0_4 ? (this.#senders.get(lane.shard)?.settled ?? 0) : 0
+    const settled = level >= SINCE.gapsInLanes ? (this.#senders.get(lane.shard)?.settled ?? 0) : 0
     return sequence > last && (previous <= settled || (isKnown ? previous === last : previous <= last))
   }
 

@@ -8,8 +8,9 @@ import { isCatalogue } from '../../../../contract/convention/catalogue.ts'
 import { DOUBT, type LeaderMicros } from '../../../format/command/batch.ts'
 import { expectEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
 import { NO_EXPIRY } from '../../../format/command/key.ts'
-import { LEVEL_0_3, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
 import { type RestoreStep, roundOf } from '../../../format/command/restore.ts'
+import { SINCE } from '../former/rules.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import { dateOf } from '../table/calendar.ts'
 import type { PieceStore } from '../table/pieces.ts'
@@ -66,7 +67,7 @@ export class ShardRestore {
   run(step: RestoreStep, at: At): Outcome {
     const present = this.state.epoch
     const { epoch = present } = step
-    if ((step.epoch !== undefined || step.type === 'lastEpoch') && at.level < LEVEL_0_4)
+    if ((step.epoch !== undefined || step.type === 'lastEpoch') && at.level < SINCE.restoreEpochs)
       return answer(STATUS.unsupported, 0)
     if (epoch !== present && roundOf(epoch) <= roundOf(present)) return answer(STATUS.busy, 0)
     const outcome = this.#execute(step, at)
@@ -102,7 +103,7 @@ export class ShardRestore {
   #hasData(level: Level): boolean {
     const { keyValue, tables } = this.#ports.state()
     if (tables.hasData || tables.marks.all.some(([map]) => isRanged(map))) return true
-    return keyValue.hasKeys((map) => level < LEVEL_0_3 || !isCatalogue(map))
+    return keyValue.hasKeys((map) => level < SINCE.restoreOverCatalogue || !isCatalogue(map))
   }
 
   #goOn(step: Extract<RestoreStep, { readonly type: 'load' | 'claim' | 'open' }>, at: At): Outcome {
@@ -184,7 +185,7 @@ export class ShardRestore {
       const shift = lead - header.calendar.lead
       this.#ports.reached(Math.max(header.time + shift, time - tables.calendar.lead + lead))
       // The leader corrects the calendar at once if that of the old shard was wrong.
-      if (level >= LEVEL_0_4) tables.calendar.adopt({ lead, doubt: DOUBT.guessed })
+      if (level >= SINCE.restoredCalendar) tables.calendar.adopt({ lead, doubt: DOUBT.guessed })
       this.state = { ...this.state, savedAt: header.time + shift, shift }
     } else if (kind === SNAPSHOT_FRAME.records || kind === SNAPSHOT_FRAME.expiringRecords)
       loadRecords(frame, keyValue, kind === SNAPSHOT_FRAME.expiringRecords)

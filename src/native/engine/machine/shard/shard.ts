@@ -15,11 +15,12 @@ import {
   readHead,
   STATUS,
 } from '../../../format/command/command.ts'
-import { expectLevel, FIRST_LEVEL, LEVEL, LEVEL_0_2, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
+import { expectLevel, FIRST_LEVEL, LEVEL, type Level } from '../../../format/command/level.ts'
 import { type Predecessor, takePredecessor, type WillTake } from '../../../format/command/predecessor.ts'
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { type AdoptBlock, type ColdStore, isDamagedBlock } from '../../records/cold-store.ts'
 import { KeyHash } from '../../records/key-hash.ts'
+import { SINCE } from '../former/rules.ts'
 import type { Claim } from '../intent/claims.ts'
 import { endsAttempt } from '../intent/intent.ts'
 import { Barred } from '../key-value/barred.ts'
@@ -35,6 +36,7 @@ import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import type { Executor } from '../table/on-calendar.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
 import { setOutcome } from '../table/reply.ts'
+import type { ShardSession } from '../table/session.ts'
 import { TABLE, tableOf } from '../table/table.ts'
 import { runApart, runTogether, writeOutcome } from './bundle.ts'
 import { hasCommand, isForAnyKeys, runCommand, type ShardParts, type ShardTask, tableFor } from './commands.ts'
@@ -42,7 +44,6 @@ import { foreseeSets } from './forecast.ts'
 import { encodeImage, ImageLoader } from './image.ts'
 import { ShardRestore } from './restore.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
-import type { ShardSession } from './session.ts'
 import { ShardSessions } from './sessions.ts'
 import { digestOf, encodeBeginning, encodeSessions, encodeSnapshot, SnapshotReader } from './snapshot.ts'
 import { Tables } from './tables.ts'
@@ -253,18 +254,15 @@ export class Shard implements Machine {
     }
   }
 
-  willRun(command: Uint8Array, time: LeaderMicros, level: Level, willTake: WillTake): boolean {
+  willRun(command: Uint8Array, time: LeaderMicros, willTake: WillTake): boolean {
     if (this.#tables.intents.size > 0 || this.#tables.marks.mayBar(command)) return false
     if (this.#tables.migration.engine !== undefined) return false
     // The keys of an interval may move to another shard at any time.
-    return (
-      this.#limits.hasInterval !== true &&
-      this.#sessions.willAdmit(command, Math.max(time, this.#time), level, willTake)
-    )
+    return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), willTake)
   }
 
   foresee(entry: Uint8Array): readonly number[] | undefined {
-    if (this.#mayHinder || this.#keyValue.guard !== undefined || this.#level < LEVEL_0_4) return undefined
+    if (this.#mayHinder || this.#keyValue.guard !== undefined) return undefined
     const { revision, time, dueAt } = this
     return foreseeSets(entry, { sessions: this.#sessions.dated, level: this.#level, revision, time, dueAt })
   }
@@ -277,14 +275,14 @@ export class Shard implements Machine {
 
   freeze(): FrozenState {
     const { revision } = this
-    const { hasForgottenIds, dated } = this.#sessions
+    const { former, dated } = this.#sessions
     const { state: restore } = this.#restore
     const { time, calendar } = this
     const header = {
       revision,
       time,
       calendar,
-      hasForgottenIds,
+      hasForgottenIds: former.hasForgottenIds,
       forgotten: dated.forgotten,
       level: this.#level,
       restore,
@@ -332,7 +330,7 @@ export class Shard implements Machine {
         sessions.begin(header)
       },
       session: (session) => sessions.load(session),
-      expired: (id, touched) => sessions.loadExpired(id, touched),
+      expired: (id, touched) => sessions.former.loadExpired(id, touched),
       records: (map, records) => keyValue.append(map, records),
       images: new ImageLoader(keyValue, adopt),
       section: (type, section) => tables.load(type, section),
@@ -425,7 +423,7 @@ export class Shard implements Machine {
    * the old rules would misread the state.
    */
   #levelOf({ level }: BatchReader): Level {
-    if (level >= LEVEL_0_2) this.#level = Math.max(this.#level, level)
+    if (level >= SINCE.lastingLevel) this.#level = Math.max(this.#level, level)
     return Math.max(this.#level, level)
   }
 
@@ -434,7 +432,7 @@ export class Shard implements Machine {
     this.#outcome.extra = undefined
     try {
       readHead(batch.reader, head)
-      if (this.#task.level >= LEVEL_0_4 && this.#isEarly(head)) this.#fail(STATUS.early)
+      if (this.#task.level >= SINCE.predecessors && this.#isEarly(head)) this.#fail(STATUS.early)
       else if (head.kind === COMMAND.bundle && hasCommand(this.#task.level, COMMAND.bundle))
         this.#executeBundle(head, batch)
       else this.#executeOne(head, batch)
@@ -495,7 +493,7 @@ export class Shard implements Machine {
    * because later writes rely on them. The migration waits for them, too.
    */
   get #isFrozen(): boolean {
-    return this.#tables.migration.engine !== undefined && this.#task.level >= LEVEL_0_4
+    return this.#tables.migration.engine !== undefined && this.#task.level >= SINCE.frozenEngine
   }
 
   /** Whether a migration refuses a command. Unless the client sends it again, no late copy may run after a cancellation. */

@@ -22,10 +22,10 @@ import type { LoadedRecord } from '../key-value/memtable.ts'
 import type { LostKey, Restoration } from '../machine.ts'
 import { type CalendarState, ON_TIME } from '../table/calendar.ts'
 import type { Piece } from '../table/pieces.ts'
+import { SESSION_WINDOW, ShardSession } from '../table/session.ts'
 import { expectVersion, type FrozenTable } from '../table/table.ts'
 import type { DatedSessions, SessionsPart } from './dated-sessions.ts'
 import { NOT_RESTORED, type RestoreState, readRestoreState, writeRestoreState } from './restore-state.ts'
-import { SESSION_WINDOW, ShardSession } from './session.ts'
 import type { ShardSessions } from './sessions.ts'
 
 /**
@@ -69,7 +69,7 @@ const CHECKSUM_BYTES = 4
 export interface SnapshotHeader {
   readonly revision: number
   readonly time: LeaderMicros
-  /** Whether the ids of expired sessions were forgotten: see `ShardSessions.hasForgottenIds`. */
+  /** Whether the ids of expired sessions were forgotten: see `FormerSessions.hasForgottenIds`. */
   readonly hasForgottenIds: boolean
   /** The highest sequence of forgotten sessions: see `DatedSessions.forgotten`. */
   readonly forgotten: number
@@ -136,7 +136,7 @@ export function encodeBeginning(header: SnapshotHeader, sessions: ShardSessions)
     encodeSession(writer, session)
   }
   if (frames.isOpen) encoded.push(frames.close())
-  for (const [id, touched] of sessions.expired) {
+  for (const [id, touched] of sessions.former.expired) {
     if (frames.isOpen && writer.length > FULL_BYTES) encoded.push(frames.close())
     if (!frames.isOpen) frames.open(FRAME.expired)
     writer.u53(id)

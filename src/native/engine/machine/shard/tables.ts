@@ -3,8 +3,9 @@
 import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { STATUS } from '../../../format/command/command.ts'
-import { FIRST_LEVEL, LEVEL_0_2, type Level } from '../../../format/command/level.ts'
+import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
+import { SINCE } from '../former/rules.ts'
 import { IntentTable } from '../intent/intent.ts'
 import { GUARD_TABLE } from '../key-value/guards.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
@@ -105,7 +106,7 @@ export class Tables implements LeaderView {
     ]
     this.queues.isBarred = this.schedules.isBarred = (queue) => this.migration.ownBar('queue', queue) !== undefined
     keyValue.keyChanged = (map, key) => {
-      if (this.level >= LEVEL_0_2) this.leases.keyChanged(map, key)
+      if (this.level >= SINCE.detachedKeys) this.leases.keyChanged(map, key)
     }
     keyValue.owned = () => this.intervals.owned
     keyValue.isMoving = () => this.intervals.isMoving

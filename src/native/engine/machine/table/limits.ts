@@ -4,7 +4,6 @@
  */
 
 import type { NoteLimit } from '../../../../telemetry/log/limits.ts'
-import { LEVEL_0_2, type Level } from '../../../format/command/level.ts'
 
 const MIB = 1024 * 1024
 
@@ -99,12 +98,4 @@ export const MACHINE_LIMITS: MachineLimits = {
   fences: 65_536,
   intents: 65_536,
   intentBytes: 32 * MIB,
-}
-
-/** The limit of queues, topics and groups for entries of levels 1 and 2. */
-const FORMER_LIMIT = 10_000
-
-/** The limit of queues, topics or groups for an entry of this level. */
-export function limitAt(level: Level, limit: number): number {
-  return level < LEVEL_0_2 ? Math.min(limit, FORMER_LIMIT) : limit
 }

@@ -53,9 +53,9 @@ export interface Table {
    * Executes the timed changes that are due at `time`, in the order of their times. Runs before the commands of a
    * batch.
    *
-   * @param level of the batch's entry; the first level by default
+   * @param level of the batch's entry
    */
-  advance(time: LeaderMicros, level?: Level): void
+  advance(time: LeaderMicros, level: Level): void
   freeze(): FrozenTable
   /**
    * Loads a section of a frozen table into this new one. Throws `malformed` for an invalid section.
@@ -98,7 +98,7 @@ export interface ShardServices {
    */
   announce(change: Announcement): void
   /** Adds the message of a schedule to a queue of this shard. Returns its id, or 0 if the queue did not take it. */
-  enqueue(message: Enqueued, time: LeaderMicros, level?: Level): number
+  enqueue(message: Enqueued, time: LeaderMicros, level: Level): number
   /** Whether the message with this deduplication id waits, is being processed or is to be retried. */
   isLive(queue: string, deduplicationId: string): boolean
   /** Whether the messages of this schedule are processed in their order, even if one fails. */

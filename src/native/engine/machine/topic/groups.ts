@@ -5,7 +5,7 @@ import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
-import { LEVEL_0_2, LEVEL_0_4, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
 import {
   encodeGroupState,
   GROUP_KEEP_MS,
@@ -14,14 +14,12 @@ import {
   PARTITIONS_LIMIT,
   TOPIC_COMMAND,
 } from '../../../format/command/topic.ts'
+import { limitAt, SINCE } from '../former/rules.ts'
 import type { TopicView } from '../table/leader-view.ts'
-import { limitAt, type MachineLimits } from '../table/limits.ts'
+import type { MachineLimits } from '../table/limits.ts'
 import { setOutcome } from '../table/reply.ts'
 import type { ShardServices, Task } from '../table/table.ts'
 import { ConsumerGroup } from './group.ts'
-
-/** The level from which on the commit of a member cannot move an offset back. */
-const FORWARD_LEVEL: Level = 2
 
 /** The time and the level of the log entry that is being executed. */
 export type Moment = Pick<Task, 'time' | 'level'>
@@ -126,7 +124,7 @@ export class ConsumerGroups {
     const lease = reader.u53()
     const keepMs = reader.u53()
     expectEnd(reader, end)
-    const isAllowed = group !== undefined && (group.has(lease) || (lease === 0 && level >= LEVEL_0_4))
+    const isAllowed = group !== undefined && (group.has(lease) || (lease === 0 && level >= SINCE.keepByOperator))
     if (isAllowed) {
       group.keepMs = keepMs
       this.#expires(group.expiresAt(level), { time, level })
@@ -197,8 +195,8 @@ export class ConsumerGroups {
     }
     if (step === 'check' || outcome.status !== STATUS.ok) return
     const group = present ?? this.#found(key)
-    group.commit(partition, offset, lease === 0 || level < FORWARD_LEVEL)
-    if (level >= LEVEL_0_2) group.seen = time
+    group.commit(partition, offset, lease === 0 || level < SINCE.forwardCommits)
+    if (level >= SINCE.topicUpkeep) group.seen = time
   }
 
   leaseEnded(lease: number, at: Moment): void {
@@ -320,7 +318,7 @@ export class ConsumerGroups {
 
   #leave(group: ConsumerGroup, lease: number, { time, level }: Moment, kept?: number): void {
     group.leave(lease, this.#services.revise(time), kept)
-    if (level >= LEVEL_0_2) group.seen = time
+    if (level >= SINCE.topicUpkeep) group.seen = time
     if (group.isBlank) this.#delete(group)
     else this.#expires(group.expiresAt(level), { time, level })
     this.#announce(group)

@@ -5,7 +5,8 @@ import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import { OMITTED } from '../../../../contract/convention/retention.ts'
 import type { TopicRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { LEVEL_0_3, type Level } from '../../../format/command/level.ts'
+import type { Level } from '../../../format/command/level.ts'
+import { SINCE } from '../former/rules.ts'
 import type { PartitionPlace, TopicView } from '../table/leader-view.ts'
 import { RecordCompaction } from './record-compaction.ts'
 import { RecordLog } from './record-log.ts'
@@ -130,7 +131,7 @@ export class Partition {
   /** Leaves out this many offsets before the next record. */
   skip(offsets: number, level: Level): void {
     const { next } = this.log
-    if (level >= LEVEL_0_3) this.#gaps = [...this.#gaps, [next, next + offsets] as const].slice(-MOST_GAPS)
+    if (level >= SINCE.notedGaps) this.#gaps = [...this.#gaps, [next, next + offsets] as const].slice(-MOST_GAPS)
     this.log.skip(offsets)
   }
 

@@ -10,7 +10,7 @@ import { OMITTED } from '../../../../contract/convention/retention.ts'
 import type { TopicRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { differing, expectEnd, STATUS } from '../../../format/command/command.ts'
-import { FIRST_LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_5, LEVEL_0_6, type Level } from '../../../format/command/level.ts'
+import { LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import {
   decodeTopicSettings,
   encodeTopicSettings,
@@ -21,8 +21,9 @@ import {
   TOPIC_QUERY,
   TOPIC_SETTINGS,
 } from '../../../format/command/topic.ts'
+import { limitAt, SINCE } from '../former/rules.ts'
 import type { KnownPosition, PartitionPlace, TopicFollower, TopicView } from '../table/leader-view.ts'
-import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { beginAnswer, setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { ConsumerGroups, type Moment } from './groups.ts'
@@ -45,9 +46,6 @@ const SWEEP_MICROS = 3_600_000_000
 /** A search visits all topics and groups, so an earlier one waits this long for each of them. */
 const VISIT_MICROS = 1000
 const MOST_FETCH_BYTES = 1024 * 1024
-
-/** From this level on, a topic's partitions cannot grow: keys would move, and lose the order of their records. */
-const FIXED_LEVEL: Level = 2
 
 /** The settings of a topic without rules, which keeps everything. */
 const EVERYTHING: TopicRules = {
@@ -229,7 +227,7 @@ export class TopicTable implements Table, TopicView {
     this.#groups.reopen(time)
   }
 
-  advance(time: LeaderMicros, level: Level = FIRST_LEVEL): void {
+  advance(time: LeaderMicros, level: Level): void {
     while (this.#due.lowest <= time) {
       const partition = required(this.#due.peek(), 'a partition that is due')
       const waits = level >= LEVEL_0_6 && partition.awaitsGroups
@@ -316,14 +314,14 @@ export class TopicTable implements Table, TopicView {
     if (outcome.status !== STATUS.ok || step === 'check') return
     const topic = this.#topic(name)
     const partition = topic.partitions?.get(number) ?? this.#begin(name, number)
-    if (level >= LEVEL_0_2) {
+    if (level >= SINCE.topicUpkeep) {
       topic.used = time
       if (partition.log.next === 0) partition.begin({ offset: this.#beginning, time })
     }
     outcome.revision = partition.publish(time, key, reader.bytes.subarray(content, end))
     if (partition.log.count === 1) this.#await(partition)
     this.#followers.appended(name, number)
-    if (level >= LEVEL_0_1 && !topic.isConfigured) outcome.status = STATUS.unruled
+    if (level >= SINCE.noticeOfRules && !topic.isConfigured) outcome.status = STATUS.unruled
   }
 
   #configure({ kind, reader, end, outcome, time, level }: Task): void {
@@ -332,14 +330,15 @@ export class TopicTable implements Table, TopicView {
     expectEnd(reader, end)
     const known = this.#topics.get(name)
     const present = known?.isConfigured ? known.settings.partitions : 0
-    const isOther = level < FIXED_LEVEL ? settings.partitions < present : present > 0 && settings.partitions !== present
+    const isOther =
+      level < SINCE.fixedPartitions ? settings.partitions < present : present > 0 && settings.partitions !== present
     outcome.status = isOther ? STATUS.conflict : this.#hasRoom(name, level) ? STATUS.ok : STATUS.full
     outcome.revision = isOther ? present : settings.partitions
     if (outcome.status !== STATUS.ok) return
-    if (level >= LEVEL_0_1)
+    if (level >= SINCE.noticeOfRules)
       outcome.revision = known?.isConfigured ? differing(known.settings, settings, TOPIC_SETTINGS) : 0
     const topic = this.#topic(name)
-    if (level >= LEVEL_0_2) topic.used = time
+    if (level >= SINCE.topicUpkeep) topic.used = time
     const isKept = kind === TOPIC_COMMAND.topicConfirm && topic.isConfigured
     if (isKept && (level < LEVEL_0_6 || topic.settings.keepMs !== OMITTED.keepMs || settings.keepMs === OMITTED.keepMs))
       return
@@ -376,20 +375,20 @@ export class TopicTable implements Table, TopicView {
     setOutcome(outcome, topic === undefined ? STATUS.absent : STATUS.ok)
     for (const { log } of topic?.partitions?.values() ?? []) outcome.revision += log.count
     this.#forget(name)
-    this.#groups.deleteOf(name, level >= LEVEL_0_2 ? time : undefined)
+    this.#groups.deleteOf(name, level >= SINCE.announcedDeletions ? time : undefined)
     this.#followers.deleted(name)
   }
 
-  /** Plans the next search for unused topics and groups, for log entries from level 3 on. */
+  /** Plans the next search for unused topics and groups. */
   #awaitSweep({ level, time }: Task): void {
-    if (level < LEVEL_0_2) return
+    if (level < SINCE.topicUpkeep) return
     if (this.#topics.size + this.#groups.size === 0) this.#sweepAt = 0
     else if (this.#sweepAt === 0) this.#sweepAt = time + SWEEP_MICROS
   }
 
-  /** Brings the next search forward to the end of a group, for log entries from level 6 on. */
+  /** Brings the next search forward to the end of a group. */
   #sweepBy(end: LeaderMicros, { time, level }: Moment): void {
-    if (level < LEVEL_0_5) return
+    if (level < SINCE.punctualSweeps) return
     const earliest = time + VISIT_MICROS * (this.#topics.size + this.#groups.size)
     this.#sweepAt = Math.min(this.#sweepAt, Math.max(end, earliest))
   }

@@ -1,6 +1,9 @@
 /**
  * Upgrades the data directory of a version before 0.5.0. Its log entries and snapshots stay as they are, and replay under
  * their own level. So replicas stay identical, however far each had come when it stopped: see decision 17.
+ *
+ * The readers of three files still know the form of version 0.1.0. `identity` is read before the upgrade, to find the
+ * owner. `head` and the checkpoints prove that the log is whole, so nothing may rewrite them before it has been checked.
  */
 
 import { ByteReader } from '../../../../../base/binary/bytes.ts'

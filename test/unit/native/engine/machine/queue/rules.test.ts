@@ -5,7 +5,7 @@ import { QueueTable } from '../../../../../../src/native/engine/machine/queue/qu
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { MemoryPieces } from '../../../../../../src/native/engine/machine/table/pieces.ts'
 import { COMMAND, decodeCommandReply } from '../../../../../../src/native/format/command/command.ts'
-import { LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
+import { FIRST_LEVEL, LEVEL_0_2 } from '../../../../../../src/native/format/command/level.ts'
 import {
   encodeMessageId,
   encodeMove,
@@ -487,8 +487,8 @@ describe('malformed input', () => {
 test('if two leaders fire a schedule for the same time, its message is stored once, because both have the same deduplication id', () => {
   const table = new QueueTable(services(), new MemoryPieces())
   const message = { queue: QUEUE, key: 'k', headers: text('h'), payload: text('p'), deduplicationId: 'firing' }
-  expect(table.enqueue(message, 1000)).toBe(1)
-  expect(table.enqueue(message, 2000)).toBe(0)
+  expect(table.enqueue(message, 1000, FIRST_LEVEL)).toBe(1)
+  expect(table.enqueue(message, 2000, FIRST_LEVEL)).toBe(0)
   const held = table.hold(QUEUE, 2000)
   const body = bytes((writer) => {
     writer.blob(text('h'))

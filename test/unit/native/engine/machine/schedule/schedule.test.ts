@@ -2,6 +2,7 @@ import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeHeaders, encodeHeaders } from '../../../../../../src/base/binary/headers.ts'
 import { ScheduleTable } from '../../../../../../src/native/engine/machine/schedule/schedule.ts'
+import { FIRST_LEVEL } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodeScheduleStatuses,
   encodeScheduleName,
@@ -67,7 +68,7 @@ const plan = (table: ScheduleTable, time: number, generation: number, times: num
 const pause = (table: ScheduleTable, time: number, isPaused: boolean) =>
   give(table, time, SCHEDULE_COMMAND.schedulePause, (writer) => encodeSchedulePause(writer, 'q', 's', isPaused))
 const advance = (table: ScheduleTable, time: number) => {
-  if (table.dueAt <= time) table.advance(time)
+  if (table.dueAt <= time) table.advance(time, FIRST_LEVEL)
 }
 const ids = ({ sent }: RecordedServices) => sent.map(({ deduplicationId }) => deduplicationId)
 const seconds = ({ sent }: RecordedServices) =>

@@ -151,7 +151,7 @@ describe('lanes', () => {
 
     const inbox = new Inbox(1)
     inbox.admit({ shard: 7, name: 'jobs' }, 1)
-    const isNext = (name: string) => inbox.isNext({ shard: 7, name }, { sequence: 2, previous: 0 })
+    const isNext = (name: string) => inbox.isNext({ shard: 7, name }, { sequence: 2, previous: 0 }, LEVEL)
     expect([isNext('other'), isNext('')]).toEqual([false, true])
   })
 })

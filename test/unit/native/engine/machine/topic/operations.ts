@@ -9,6 +9,7 @@ import type {
   Table,
 } from '../../../../../../src/native/engine/machine/table/table.ts'
 import { type CommandReply, decodeCommandReply } from '../../../../../../src/native/format/command/command.ts'
+import { FIRST_LEVEL } from '../../../../../../src/native/format/command/level.ts'
 import {
   decodePartitionOffsets,
   decodeRecords,
@@ -67,7 +68,7 @@ export function giveAt(
   time: number,
   { kind, encode }: { readonly kind: number; readonly encode: (writer: ByteWriter) => void },
 ): CommandReply {
-  if (table.dueAt <= time) table.advance(time)
+  if (table.dueAt <= time) table.advance(time, FIRST_LEVEL)
   const body = bytes(encode)
   const outcome = { status: 0, revision: 0 }
   table.run({ kind, reader: new ByteReader(body), end: body.length, time, outcome, level })

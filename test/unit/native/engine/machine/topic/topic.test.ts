@@ -5,6 +5,7 @@ import { hashBytes } from '../../../../../../src/base/binary/hash.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { TopicTable } from '../../../../../../src/native/engine/machine/topic/topic.ts'
 import { COMMAND, encodeHead } from '../../../../../../src/native/format/command/command.ts'
+import { FIRST_LEVEL } from '../../../../../../src/native/format/command/level.ts'
 import {
   encodeSchedulePlan,
   encodeScheduleSet,
@@ -127,10 +128,10 @@ describe('retention', () => {
     const kept = () => readAll(topics).map(({ time }) => time / 1e6)
     expect(kept()[0]).toBeGreaterThanOrEqual(11)
     expect(topics.dueAt).toBeLessThanOrEqual(21e6)
-    topics.advance(topics.dueAt)
+    topics.advance(topics.dueAt, FIRST_LEVEL)
     expect(kept()[0]).toBeGreaterThanOrEqual(12)
     let wakes = 0
-    for (; topics.dueAt < Number.POSITIVE_INFINITY; wakes++) topics.advance(topics.dueAt)
+    for (; topics.dueAt < Number.POSITIVE_INFINITY; wakes++) topics.advance(topics.dueAt, FIRST_LEVEL)
     expect(wakes).toBeLessThanOrEqual(9)
     expect(offsetsOf(topics)).toMatchObject({ first: 20, next: 20, count: 0, bytes: 0, lastTime: 20e6 })
     expect(publish(topics, 40e6, payload(1)).revision).toBe(20)
