@@ -68,9 +68,7 @@ type CloseApplication = (timeout: Millis) => Promise<void>
 /** Returns the applications that use a Troupe. A signal closes them before the Troupe drains. */
 export function applicationsOf(troupe: object): Set<CloseApplication> {
   const all = processWide('applications', () => new WeakMap<object, Set<CloseApplication>>())
-  const applications = all.get(troupe) ?? new Set()
-  all.set(troupe, applications)
-  return applications
+  return all.getOrInsert(troupe, new Set())
 }
 
 interface Shutdown {

@@ -205,8 +205,7 @@ export class Fetcher {
       this.#missing.delete(topic)
       return refusal?.isPassing === true ? undefined : refusal
     }
-    const since = this.#missing.get(topic) ?? performance.now()
-    this.#missing.set(topic, since)
+    const since = this.#missing.getOrInsertComputed(topic, () => performance.now())
     return performance.now() - since >= GONE_MS ? refusal : undefined
   }
 

@@ -48,9 +48,7 @@ export class ZoneClocks {
 
   /** Seconds by which the clocks are ahead of UTC at noon. */
   #offsetOf(day: number): number {
-    const offset = this.#offsets.get(day) ?? this.#ask((day + 0.5) * DAY_SECONDS * 1000)
-    this.#offsets.set(day, offset)
-    return offset
+    return this.#offsets.getOrInsertComputed(day, () => this.#ask((day + 0.5) * DAY_SECONDS * 1000))
   }
 
   #ask(time: number): number {

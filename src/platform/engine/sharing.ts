@@ -78,9 +78,7 @@ export function shareOf(settings: Settings): DirectoryShare | undefined {
   const all = processWide('households', () => new Map<string, DirectoryShare>())
   for (const [name, { troupes }] of all) if (troupes.size === 0) all.delete(name)
   const directory = realPathOf(given)
-  const share = all.get(directory) ?? { directory, troupes: new Set() }
-  all.set(directory, share)
-  return share
+  return all.getOrInsertComputed(directory, () => ({ directory, troupes: new Set() }))
 }
 
 /** Whether `reachNode` has failed because the node of the host has stopped by itself. */

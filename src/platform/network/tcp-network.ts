@@ -332,8 +332,7 @@ export class TcpNetwork implements Network {
 
   #refusedAsDuplicate({ address, node }: Dialer, error: TroupeError): void {
     const now = performance.now()
-    const since = this.#refusedSince.get(address) ?? now
-    this.#refusedSince.set(address, since)
+    const since = this.#refusedSince.getOrInsert(address, now)
     const wasConnected = node !== undefined
     if (now - since >= this.#limits.duplicateMs * (wasConnected ? 10 : 1)) this.#displaced(error)
   }

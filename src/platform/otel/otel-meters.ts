@@ -34,16 +34,13 @@ export class OpenTelemetryMeters implements MeterSink {
   }
 
   #histogram(name: string): Histogram {
-    let histogram = this.#histograms.get(name)
-    if (histogram === undefined) {
+    return this.#histograms.getOrInsertComputed(name, () => {
       // Set buckets in seconds, because the default buckets of OpenTelemetry SDKs are for milliseconds.
       const advice = { explicitBucketBoundaries: [...BUCKET_BOUNDS] }
-      histogram = required(this.#provider, 'a meter provider')
+      return required(this.#provider, 'a meter provider')
         .getMeter('troupe')
         .createHistogram(name, { unit: 's', advice })
-      this.#histograms.set(name, histogram)
-    }
-    return histogram
+    })
   }
 }
 

@@ -73,7 +73,5 @@ function keyOf(parts: Parts): Promise<string | undefined> {
     const message = `server-sent events cannot resume, because the engine refuses their key in '${NAME}': ${error.message}`
     parts.log?.addOnce(NAME, { level: 'warn', module: 'program', code: error.code, message })
   }
-  const key = keys.get(parts) ?? storedKey(parts).catch(failed)
-  keys.set(parts, key)
-  return key
+  return keys.getOrInsertComputed(parts, () => storedKey(parts).catch(failed))
 }

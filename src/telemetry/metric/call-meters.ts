@@ -53,11 +53,9 @@ export class CallMeters {
     const code = isTroupeError(error) ? error.code : 'ABORTED'
     this.record(measured, name, duration, code)
     const key = `${measured.kind} ${measured.operation} ${code}`
-    let family = this.#errors.get(key)
-    if (family === undefined) {
-      family = this.#meters.family('troupe_operation_errors_total', { ...measured, code })
-      this.#errors.set(key, family)
-    }
+    const family = this.#errors.getOrInsertComputed(key, () =>
+      this.#meters.family('troupe_operation_errors_total', { ...measured, code }),
+    )
     family.of(name).add()
     this.#meters.onFailure?.(error, name)
   }

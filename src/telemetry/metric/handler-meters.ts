@@ -37,8 +37,9 @@ export class HandlerMeters {
 
   /** Counts a run of a workflow that has ended, or has stopped in a state that needs attention. */
   reached(workflow: string, state: string): void {
-    const family = this.#runs.get(state) ?? this.#meters.family('troupe_workflow_runs_total', { state })
-    this.#runs.set(state, family)
+    const family = this.#runs.getOrInsertComputed(state, () =>
+      this.#meters.family('troupe_workflow_runs_total', { state }),
+    )
     family.of(workflow).add()
   }
 

@@ -108,8 +108,7 @@ export function sumPoints(all: readonly Points[]): Points {
   const sums = new Map<string, (number | null)[]>()
   for (const points of all) {
     for (const { name, values } of points.series) {
-      const sum = sums.get(name) ?? times.map(() => null)
-      sums.set(name, sum)
+      const sum = sums.getOrInsertComputed(name, () => times.map(() => null))
       for (const [at, value] of values.entries()) {
         const place = places.get(points.times[at] ?? 0)
         if (value !== null && place !== undefined) sum[place] = (sum[place] ?? 0) + value

@@ -358,11 +358,7 @@ export class MemoryKeyValue implements Maps, Watches, Expiry {
 
   #table(map: string): Table {
     this.#expire()
-    const known = this.#tables.get(map)
-    if (known !== undefined) return known
-    const table: Table = { keys: [], records: new Map(), guards: new Map() }
-    this.#tables.set(map, table)
-    return table
+    return this.#tables.getOrInsertComputed(map, () => ({ keys: [], records: new Map(), guards: new Map() }))
   }
 
   #nextRevision(): Revision {

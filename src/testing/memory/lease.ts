@@ -206,11 +206,7 @@ export class MemoryLeases implements Locks, Elections, Leases {
   }
 
   #lock(name: string, of: number): Lock {
-    const known = this.#locks.get(name)
-    if (known !== undefined) return known
-    const lock: Lock = { of, holders: new Set(), line: [], observers: new Set() }
-    this.#locks.set(name, lock)
-    return lock
+    return this.#locks.getOrInsertComputed(name, () => ({ of, holders: new Set(), line: [], observers: new Set() }))
   }
 
   #close(): void {

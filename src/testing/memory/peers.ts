@@ -25,8 +25,7 @@ export class MemoryPeers implements Peers {
 
   join(name: string, info: Uint8Array, handler: PeerHandler): Membership {
     if (this.#calls.isClosed) throw closed()
-    const room = this.#rooms.get(name) ?? new Set()
-    this.#rooms.set(name, room)
+    const room = this.#rooms.getOrInsert(name, new Set())
     const left = (): void => {
       if (room.size === 0 && this.#rooms.get(name) === room) this.#rooms.delete(name)
     }

@@ -171,11 +171,15 @@ export class MemoryOrder {
    */
   #lane(message: MemoryMessage): Lane {
     const name = message.key === '' ? `#${message.number}` : `=${message.key}`
-    const known = this.#lanes.get(name)
-    if (known !== undefined) return known
-    const lane: Lane = { name, messages: [], held: 0, readiness: NOT_READY, wasReady: false, rank: 0, left: 0 }
-    this.#lanes.set(name, lane)
-    return lane
+    return this.#lanes.getOrInsertComputed(name, () => ({
+      name,
+      messages: [],
+      held: 0,
+      readiness: NOT_READY,
+      wasReady: false,
+      rank: 0,
+      left: 0,
+    }))
   }
 
   #isBefore(a: MemoryMessage, b: MemoryMessage | undefined): boolean {

@@ -114,11 +114,8 @@ export function byTopic<Item extends Place, Part>(
   partOf: (item: Item) => Part,
 ): { name: string; partitions: Part[] }[] {
   const topics = new Map<string, { name: string; partitions: Part[] }>()
-  for (const place of places) {
-    const same = topics.get(place.topic)
-    if (same === undefined) topics.set(place.topic, { name: place.topic, partitions: [partOf(place)] })
-    else same.partitions.push(partOf(place))
-  }
+  for (const place of places)
+    topics.getOrInsert(place.topic, { name: place.topic, partitions: [] }).partitions.push(partOf(place))
   return [...topics.values()]
 }
 

@@ -50,12 +50,10 @@ export class OwnTransactions {
   }
 
   #lineOf(client: object): Line {
-    const line = this.#lines.get(client) ?? {
+    return this.#lines.getOrInsertComputed(client, () => ({
       connection: borrow(client),
       tag: `/* troupe ${newId().toString(36)} */`,
       last: Promise.resolve(),
-    }
-    this.#lines.set(client, line)
-    return line
+    }))
   }
 }

@@ -38,8 +38,7 @@ export class ActorMeters {
     for (const [type, { handled, crashes }] of tallies) {
       const name = this.#types.has(type) || this.#types.size < TYPE_LIMIT ? type : OTHER
       if (!this.#types.has(name)) this.#types.set(name, this.#metersOf(name))
-      const sum = sums.get(name) ?? { actors: 0, handled: 0, crashes: 0, waiting: 0, oldestMs: 0 }
-      sums.set(name, sum)
+      const sum = sums.getOrInsert(name, { actors: 0, handled: 0, crashes: 0, waiting: 0, oldestMs: 0 })
       sum.handled += handled
       sum.crashes += crashes
     }

@@ -178,8 +178,7 @@ export class Program implements Home {
     if (kind === undefined) {
       const { type, protocol, mailbox } = blueprint
       const counted = this.tallies.has(type) || this.tallies.size < MOST_TALLIES ? type : OTHER
-      const tally = this.tallies.get(counted) ?? { handled: 0, crashes: 0, timedIn: Number.NaN }
-      this.tallies.set(counted, tally)
+      const tally = this.tallies.getOrInsert(counted, { handled: 0, crashes: 0, timedIn: Number.NaN })
       kind = { tally, home: this, type, protocol, mailbox }
       this.#kinds.set(blueprint, kind)
     }

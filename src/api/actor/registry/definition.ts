@@ -165,9 +165,7 @@ function checkedKey(self: Self, key: string): string {
 }
 
 function addTo(entries: Map<string, Set<RegistryEntry>>, key: string, entry: RegistryEntry): void {
-  const present = entries.get(key)
-  if (present === undefined) entries.set(key, new Set([entry]))
-  else present.add(entry)
+  entries.getOrInsert(key, new Set()).add(entry)
 }
 
 function keyTaken(key: string, actor: ActorRef): TroupeError {

@@ -335,9 +335,7 @@ export class ActorGroups implements Observer {
   }
 
   #membersOf(group: string): GroupMembers {
-    const members = this.#groups.get(group) ?? new GroupMembers()
-    this.#groups.set(group, members)
-    return members
+    return this.#groups.getOrInsertComputed(group, () => new GroupMembers())
   }
 
   #tidy(group: string, members: GroupMembers): void {
@@ -345,12 +343,13 @@ export class ActorGroups implements Observer {
   }
 
   #far(program: string): Far {
-    let far = this.#fars.get(program)
-    if (far === undefined) {
-      far = { connection: undefined, groups: new Map(), unnamed: new Set(), isListed: false, grace: undefined }
-      this.#fars.set(program, far)
-    }
-    return far
+    return this.#fars.getOrInsertComputed(program, () => ({
+      connection: undefined,
+      groups: new Map(),
+      unnamed: new Set(),
+      isListed: false,
+      grace: undefined,
+    }))
   }
 
   #close(): void {

@@ -64,9 +64,7 @@ export class Caches {
   /** Returns the cache of a map for a read that has missed, and counts that read. */
   missed(map: string): MapCache {
     this.#misses?.of(this.#namespace.full(map)).add()
-    const cache = this.#byMap.get(map) ?? this.#create(map)
-    this.#byMap.set(map, cache)
-    return cache
+    return this.#byMap.getOrInsertComputed(map, () => this.#create(map))
   }
 
   hit(map: string): void {

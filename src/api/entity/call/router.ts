@@ -133,9 +133,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
       return
     }
     const place = placeOf(call)
-    const waiting = this.#waiting.get(place)
-    if (waiting === undefined) this.#waiting.set(place, new Set([call]))
-    else waiting.add(call)
+    this.#waiting.getOrInsertComputed(place, () => new Set()).add(call)
     this.#seekLater()
   }
 

@@ -125,8 +125,7 @@ export class KeyCopy {
   }
 
   async #write(map: string, pairs: readonly Pair[], readAt: Millis): Promise<void> {
-    const digest = this.#digests.get(map) ?? new Digest()
-    this.#digests.set(map, digest)
+    const digest = this.#digests.getOrInsertComputed(map, () => new Digest())
     if (pairs.some(([{ ttl }]) => ttl !== undefined)) this.#expiring.add(map)
     const outdated = pairs.filter(([wanted, present]) => !isCopy(present, wanted))
     for (const [, present] of outdated) if (present !== undefined) add(digest, present, -1)

@@ -75,8 +75,11 @@ export class TopicCopy {
   /** Resolves with false if the target has other records than the source. */
   async #copyTopic(topic: NamedTopic): Promise<boolean> {
     const { source, target, call } = this.#ports
-    const progress = this.#topics.get(topic.name) ?? { next: [], source: new Digest(), target: new Digest() }
-    this.#topics.set(topic.name, progress)
+    const progress = this.#topics.getOrInsertComputed(topic.name, () => ({
+      next: [],
+      source: new Digest(),
+      target: new Digest(),
+    }))
     await this.#load([{ ...topic, type: 'topic' }])
     const [partitions, copies] = await Promise.all(
       [source, target].map(({ driver }) => driver.topicAdmin.partitions(topic, call)),

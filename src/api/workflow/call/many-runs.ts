@@ -201,9 +201,7 @@ export class ManyRuns {
   }
 
   #workflowOf(name: string): WorkflowHandle {
-    const handle = this.#workflows.get(name) ?? new WorkflowHandle(this.#commanderOf(name), undefined)
-    this.#workflows.set(name, handle)
-    return handle
+    return this.#workflows.getOrInsertComputed(name, () => new WorkflowHandle(this.#commanderOf(name), undefined))
   }
 }
 

@@ -10,9 +10,7 @@ export class Uploads {
   #bytes = 0
 
   static of(driver: object): Uploads {
-    const uploads = Uploads.#ofDrivers.get(driver) ?? new Uploads()
-    Uploads.#ofDrivers.set(driver, uploads)
-    return uploads
+    return Uploads.#ofDrivers.getOrInsertComputed(driver, () => new Uploads())
   }
 
   /** Calls `send` when there is room, in the order of the calls. */

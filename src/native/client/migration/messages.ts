@@ -129,8 +129,7 @@ export class QueueReader {
     const { queue, flow, child, shard, ifDead = 'wait' } = parent
     const name = givenName(flow)
     const key = JSON.stringify([shard, queue, name])
-    const asked = this.#flows.get(key) ?? askFlow(shards, { queue, name, shard }, this.#options)
-    this.#flows.set(key, asked)
+    const asked = this.#flows.getOrInsertComputed(key, () => askFlow(shards, { queue, name, shard }, this.#options))
     return (await asked) === flow ? [{ queue, flow: name, child, ifDead }] : []
   }
 

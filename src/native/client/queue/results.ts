@@ -40,8 +40,7 @@ export class ResultWaits {
     const { queue, shard, number, id } = awaited
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     const name = `${shard} ${queue}`
-    const results = this.#watches.get(name) ?? new ResultWatch(this.#router, { queue, shard })
-    this.#watches.set(name, results)
+    const results = this.#watches.getOrInsertComputed(name, () => new ResultWatch(this.#router, { queue, shard }))
     const waiter = results.join(resultKey(queue, number))
     try {
       // After a blocked event loop, news that came in time leads to one more look.

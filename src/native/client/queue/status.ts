@@ -39,11 +39,8 @@ export async function readOverview(
   options: CallOptions,
 ): Promise<readonly NamedQueueStats[]> {
   const queues = new Map<string, Found>()
-  for (const stats of await readList(router, OVERVIEW, options)) {
-    const found = queues.get(stats.name)
-    if (found === undefined) queues.set(stats.name, { stats: [stats], consumers: [] })
-    else found.stats.push(stats)
-  }
+  for (const stats of await readList(router, OVERVIEW, options))
+    queues.getOrInsert(stats.name, { stats: [], consumers: [] }).stats.push(stats)
   for (const { queue = '', ...consumer } of consumers) queues.get(queue)?.consumers.push(consumer)
   const now = router.clock.wallTime()
   const all = Array.from(queues, ([name, found]) => ({

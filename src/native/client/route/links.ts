@@ -198,8 +198,7 @@ export class Links {
   }
 
   #dial(address: string): void {
-    const dial = this.#dials.get(address) ?? newDial(new RetryTimer(this.#ports, DIAL_PAUSES))
-    this.#dials.set(address, dial)
+    const dial = this.#dials.getOrInsertComputed(address, () => newDial(new RetryTimer(this.#ports, DIAL_PAUSES)))
     if (this.#isClosed || dial.isDialling || dial.link !== undefined || dial.pause.isPausing) return
     dial.isDialling = true
     this.#connect(address).then(

@@ -63,9 +63,7 @@ export class OperationMeters extends CallMeters {
   }
 
   #errorsOf(code: string): Family {
-    const family = this.#shardErrors.get(code) ?? this.#meters.family('troupe_shard_errors_total', { code })
-    this.#shardErrors.set(code, family)
-    return family
+    return this.#shardErrors.getOrInsertComputed(code, () => this.#meters.family('troupe_shard_errors_total', { code }))
   }
 
   /** Tells of a failed or slow call, unless it has a span. */

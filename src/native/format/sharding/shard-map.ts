@@ -73,11 +73,7 @@ export function servingGroups(map: ShardMap | undefined): readonly GroupId[] {
 export function shardsByGroup(map: ShardMap): ReadonlyMap<GroupId, readonly ShardId[]> {
   const { shards } = map
   const found = new Map<GroupId, ShardId[]>(allRanges(map.ranges).map(({ group, shard }) => [group, [shard]]))
-  for (const [shard, group] of shards.entries()) {
-    const owned = found.get(group)
-    if (owned === undefined) found.set(group, [shard as ShardId])
-    else owned.push(shard as ShardId)
-  }
+  for (const [shard, group] of shards.entries()) found.getOrInsert(group, []).push(shard as ShardId)
   return found
 }
 

@@ -410,11 +410,7 @@ export class Invariants {
   }
 
   #ledger(group: GroupId): Ledger {
-    const known = this.#ledgers.get(group)
-    if (known !== undefined) return known
-    const ledger = new Ledger(group, this.#coverage)
-    this.#ledgers.set(group, ledger)
-    return ledger
+    return this.#ledgers.getOrInsertComputed(group, () => new Ledger(group, this.#coverage))
   }
 }
 

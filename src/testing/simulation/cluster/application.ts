@@ -139,8 +139,7 @@ class ApplicationHosts {
     const start = (this.#starts.get(node) ?? 0) + 1
     this.#starts.set(node, start)
     this.#running.set(node, computer)
-    const notes = this.#notes.get(node) ?? new SimulatedNotes()
-    this.#notes.set(node, notes)
+    const notes = this.#notes.getOrInsertComputed(node, () => new SimulatedNotes())
     const driver = this.#cluster.connect(computer, [node], undefined, notes)
     const random = this.#cluster.fork()
     const context: ApplicationContext = {

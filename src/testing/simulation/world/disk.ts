@@ -398,11 +398,7 @@ class Device {
 
   clone(): Device {
     const copies = new Map<Inode, Inode>()
-    const copyOf = (inode: Inode): Inode => {
-      const copy = copies.get(inode) ?? inode.clone()
-      copies.set(inode, copy)
-      return copy
-    }
+    const copyOf = (inode: Inode): Inode => copies.getOrInsertComputed(inode, () => inode.clone())
     const copy = new Device()
     for (const [name, inode] of this.names) copy.names.set(name, copyOf(inode))
     for (const [name, inode] of this.#durable) copy.#durable.set(name, copyOf(inode))

@@ -100,9 +100,7 @@ export function inTree<Item>(
     const { id, parent = '' } = placeOf(item)
     // An item is a root if its parent is missing, as when that runs in another system, or if it is its own parent.
     const above = known.has(parent) && parent !== id ? parent : ''
-    const siblings = children.get(above)
-    if (siblings === undefined) children.set(above, [item])
-    else siblings.push(item)
+    children.getOrInsert(above, []).push(item)
   }
   const placed: [Item, number][] = []
   const open: [Item, number][] = []

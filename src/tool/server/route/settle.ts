@@ -134,9 +134,9 @@ function settler(services: Services, { query, header, options, may }: SettleCall
   const maps = new Map<string, ReturnType<MapFinder>>()
   const findMap: MapFinder = (map, rights, needsTtl) => {
     const asked = `${needsTtl} ${map}`
-    const found = maps.get(asked) ?? meantMap(services, { query: { map }, options, may, needsTtl }, ...rights)
-    maps.set(asked, found)
-    return found
+    return maps.getOrInsertComputed(asked, () =>
+      meantMap(services, { query: { map }, options, may, needsTtl }, ...rights),
+    )
   }
   let topics: ReturnType<typeof troupe.cluster.topics> | undefined
   const lister = { cluster: { topics: () => (topics ??= troupe.cluster.topics(options)) } }

@@ -143,11 +143,8 @@ export async function openServices(
     nodeNames,
     health,
     // Keep the services of each namespace: only signed tokens name namespaces, so these are few.
-    within: (namespace) => {
-      const found = known.get(namespace) ?? servicesOf(services, within(namespace), namespace)
-      known.set(namespace, found)
-      return found
-    },
+    within: (namespace) =>
+      known.getOrInsertComputed(namespace, () => servicesOf(services, within(namespace), namespace)),
   }
   known.set('', services)
   return services
