@@ -59,7 +59,6 @@ export interface StreamInfo {
     readonly bytes: number
     readonly first_seq: number
     readonly last_seq: number
-    readonly last_ts: string
     /** The number of messages of each subject, if the question has named subjects. */
     readonly subjects?: Readonly<Record<string, number>> | null
   }

@@ -14,11 +14,6 @@ export class RedisKeys {
     return `${this.#prefix}queues`
   }
 
-  /** The key of the set with the names of all maps. */
-  get maps(): string {
-    return `${this.#prefix}maps`
-  }
-
   /** The key of the sorted set with the names of the maps that have keys with a `ttl`. */
   get expiring(): string {
     return `${this.#prefix}expiring`

@@ -24,10 +24,6 @@ export class ClientBuffers {
     this.#limit = limit
   }
 
-  get bytes(): number {
-    return this.#bytes
-  }
-
   count(client: BufferedClient): void {
     const bytes = client.bufferedBytes
     this.#bytes += bytes - (this.#counted.get(client) ?? 0)

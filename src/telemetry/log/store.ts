@@ -37,11 +37,6 @@ export class LogStore {
     this.#wallTime = wallTime
   }
 
-  /** The position of the newest event. */
-  get last(): number {
-    return this.#last
-  }
-
   add(event: LogEvent): void {
     // The time of the node makes positions grow across restarts; the increment tells events of the same millisecond
     // apart.

@@ -23,7 +23,6 @@ export interface PartitionMetadata {
   /** The id of the broker that leads the partition; -1 if none does. */
   readonly leader: number
   readonly replicas: readonly number[]
-  readonly inSync: readonly number[]
 }
 
 export interface TopicMetadata {
@@ -60,8 +59,8 @@ function clusterIn({ brokers, clusterId, controllerId, topics }: metadataV7.Meta
 }
 
 function partitionIn(given: metadataV7.MetadataResponsePartition): PartitionMetadata {
-  const { partitionIndex, leaderId, replicaNodes, isrNodes } = given
-  return { partition: partitionIndex, leader: leaderId, replicas: replicaNodes, inSync: isrNodes }
+  const { partitionIndex, leaderId, replicaNodes } = given
+  return { partition: partitionIndex, leader: leaderId, replicas: replicaNodes }
 }
 
 /**

@@ -118,14 +118,6 @@ export class ShardStream implements StreamSink {
     this.lost()
   }
 
-  /** Closes the stream and opens it again, as if it had been lost. */
-  restart(): void {
-    this.#link?.end(this.shard, this.#id)
-    this.#link = undefined
-    this.#backoff.cancel()
-    this.begin()
-  }
-
   end(): void {
     this.#isEnded = true
     this.#backoff.cancel()

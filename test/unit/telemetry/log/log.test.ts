@@ -132,7 +132,8 @@ test('the numbers of log events grow across a restart, even if the clock was set
   for (let at = 0; at < 3; at++) before.add({ ...event, time: 3_600_000 })
   const after = new LogStore(() => 2_000)
   after.add({ ...event, time: 2_000 })
-  expect(after.last).toBeGreaterThan(before.last)
+  const positionsIn = (store: LogStore): number[] => store.query({ limit: 3 }).map(({ position }) => position)
+  expect(positionsIn(after)[0]).toBeGreaterThan(Math.max(...positionsIn(before)))
 })
 
 test('the store of log events keeps a limited number of events, and of characters', () => {
