@@ -22,8 +22,7 @@ export async function* scan(client: EtcdClient, range: Range, options: ScanOptio
   const starts = await startsOf(client, range, options)
   let { until } = range
   for (const from of starts.reverse()) {
-    const segment: StoredKey[] = []
-    for await (const stored of forwards(client, { from, until }, options)) segment.push(stored)
+    const segment = await Array.fromAsync(forwards(client, { from, until }, options))
     for (const stored of segment.reverse()) {
       options.signal?.throwIfAborted()
       yield stored

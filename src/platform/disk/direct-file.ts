@@ -1,7 +1,7 @@
 /** A file for direct I/O: whole pages bypass the system's cache, and `write` returns when the device has them. */
 
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
-import { isNativeError } from 'node:util/types'
+import { hasCode } from './disk-error.ts'
 
 export const PAGE_BYTES: number = 4096
 
@@ -17,7 +17,7 @@ export const DIRECT: number | undefined = constants.O_DIRECT as number | undefin
 
 /** Whether the error means that the file system refuses direct I/O for this file, or for a write of this form. */
 export function isRefused(error: unknown): boolean {
-  return isNativeError(error) && 'code' in error && error.code === 'EINVAL'
+  return hasCode(error, 'EINVAL')
 }
 
 /** Allocates page-aligned memory, which direct I/O needs. In JavaScript only `WebAssembly` guarantees the alignment. */

@@ -1,11 +1,10 @@
 /** Turns errors of the operating system into errors that name the file or directory. */
 
-import { isNativeError } from 'node:util/types'
 import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
 
 export function hasCode(error: unknown, ...codes: string[]): boolean {
   // Under jest, the errors of Node are no instances of `Error`.
-  return isNativeError(error) && 'code' in error && codes.some((code) => code === error.code)
+  return Error.isError(error) && 'code' in error && codes.some((code) => code === error.code)
 }
 
 export function tolerate(task: () => unknown): void {

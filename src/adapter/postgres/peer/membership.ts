@@ -97,14 +97,13 @@ class MemberSession {
 
 export class PostgresMembership implements Membership {
   readonly id: string
-  readonly ready: Promise<void>
+  readonly #ready = Promise.withResolvers<void>()
+  readonly ready: Promise<void> = this.#ready.promise
   readonly #parts: PostgresParts
   readonly #joining: Joining
   readonly #hello: Uint8Array
   #session = new MemberSession(newId())
   #wakeup: Wakeup | undefined
-  #isReady: () => void = () => {}
-  #failReady: (error: unknown) => void = () => {}
   #hasLeft = false
   #hasWarned = false
 
@@ -113,10 +112,6 @@ export class PostgresMembership implements Membership {
     this.#joining = joining
     this.id = this.#session.id.toString(36)
     this.#hello = helloOf(this.id, joining.info)
-    this.ready = new Promise((resolve, reject) => {
-      this.#isReady = resolve
-      this.#failReady = reject
-    })
     this.ready.catch(() => {})
   }
 
@@ -141,7 +136,7 @@ export class PostgresMembership implements Membership {
   leave(): void {
     this.#hasLeft = true
     for (const peer of this.#session.peers.values()) peer.end()
-    this.#failReady(closed())
+    this.#ready.reject(closed())
     this.#wakeup?.wake()
   }
 
@@ -211,7 +206,7 @@ export class PostgresMembership implements Membership {
     if (isLast || parcels[0]?.sender === null) return false
     if (parcels[0]?.sender === session.id) parcels = await database.attempt<Parcel>(COLLECT, [session.id], signal)
     for (const parcel of parcels) if (!this.#hasLeft) this.#receive(session, parcel)
-    this.#isReady()
+    this.#ready.resolve()
     // Without notifications, look again soon, because more parcels may follow.
     if (parcels.length > 0 && listener === null) this.#wakeup?.wake()
     return true

@@ -99,7 +99,7 @@ export class OwnedShard implements EntityShard {
   #keptHolds: Set<Hold> | undefined
   /** Resolves when no straggler is left here. */
   parted: Promise<void> | undefined
-  #end: (to: string) => void = () => {}
+  readonly #ending = Promise.withResolvers<string>()
   #state: 'open' | 'leaving' | 'over' = 'open'
   /** Undefined until the first attempt at a handover. */
   #slow: SlowRuns | undefined
@@ -125,9 +125,7 @@ export class OwnedShard implements EntityShard {
     this.since = ports.parts.clock.now()
     this.fence = { name: hold.name, token: hold.token }
     this.commits = new GroupCommit(ports.definition.map, this.fence, ports.parts.driver.transactions)
-    this.ended = new Promise((resolve) => {
-      this.#end = resolve
-    })
+    this.ended = this.#ending.promise
     hold.lost.addEventListener('abort', () => this.#keptHolds ?? this.lose(), { once: true })
     this.residents = ports.parts.residentsOf(this)
     ports.stragglers.follow(this.#following.signal, (id) => this.residents.arrived?.(id))
@@ -260,7 +258,7 @@ export class OwnedShard implements EntityShard {
       this.commits.separate(holds)
       await this.#until(() => !this.commits.needsShard)
       if (this.isHeld) this.#keptHolds = new Set(holds.values())
-      this.#end(to)
+      this.#ending.resolve(to)
     }
     await this.#until(() => {
       const busy = new Set(this.residents.busy)
@@ -336,7 +334,7 @@ export class OwnedShard implements EntityShard {
     this.#following.release()
     const reason = this.#lostHold?.lost.reason ?? new Error('another program has taken over this entity')
     this.residents.close(reason)
-    this.#end(to)
+    this.#ending.resolve(to)
   }
 }
 

@@ -17,7 +17,7 @@ export class RunPermit {
   hasBegun = false
   /** Resolves when the permit is given or has ended. */
   readonly awaited: Promise<void>
-  #resolve: (() => void) | undefined
+  readonly #waiting = Promise.withResolvers<void>()
   readonly #timer: Timer
   #permit: Permit | undefined
   #isOver = false
@@ -25,9 +25,7 @@ export class RunPermit {
   /** @param isRecorded whether this program has added that record when it took the run over */
   constructor(host: RunHost, log: RunLog, isRecorded: boolean, begun: () => void) {
     const { clock, scheduler, solitude } = host.parts
-    this.awaited = new Promise((resolve) => {
-      this.#resolve = resolve
-    })
+    this.awaited = this.#waiting.promise
     const rank = log.history.recoveries - SUSPECT_LOSSES
     const plan = (draft: Draft): void => {
       if (!this.#isOver && !isRecorded && draft.head?.state === 'running')
@@ -36,7 +34,7 @@ export class RunPermit {
     const recorded = (): void => {
       this.hasBegun = true
       begun()
-      this.#resolve?.()
+      this.#waiting.resolve()
     }
     const given = (): void => void log.write({ plan }).then(recorded, (error: unknown) => host.broke(log, error))
     this.#timer = scheduler.at(clock.now() + (rank > 0 ? BEHIND_MS : 0), () => {
@@ -46,7 +44,7 @@ export class RunPermit {
 
   end(): void {
     this.#isOver = true
-    this.#resolve?.()
+    this.#waiting.resolve()
     this.#timer.cancel()
     this.#permit?.end()
   }

@@ -59,7 +59,8 @@ interface Joining {
 
 class NativeMembership implements Membership, StreamHandler, Subscriber {
   readonly id: string
-  readonly ready: Promise<void>
+  readonly #ready = Promise.withResolvers<void>()
+  readonly ready: Promise<void> = this.#ready.promise
   readonly #joining: Joining
   readonly #router: Router
   readonly #stream: ShardStream
@@ -76,8 +77,6 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   #sessions = 0
   /** The node of the stream, or of the lost one. */
   #node = 'unknown'
-  #isReady: () => void = () => {}
-  #hasLeft: (error: unknown) => void = () => {}
   #isOver = false
   /** Whether the stream leaves a node at this moment that is only slow. */
   #isMoving = false
@@ -87,10 +86,6 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     this.#joining = joining
     this.#router = router
     this.#stream = new ShardStream({ operation: OPERATION.join, shard: NO_SHARD }, router, this)
-    this.ready = new Promise((resolve, reject) => {
-      this.#isReady = resolve
-      this.#hasLeft = reject
-    })
     this.ready.catch(() => {})
     const { pauseLimit } = joining.handler
     if (pauseLimit !== undefined) {
@@ -115,7 +110,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
       return
     }
     this.#node = this.#stream.node || this.#node
-    if (item[0] === ITEM.ready) this.#isReady()
+    if (item[0] === ITEM.ready) this.#ready.resolve()
     else if (item[0] === ITEM.joined) this.#joined(readFacts(new ByteReader(item, ITEM_HEAD_BYTES)), route)
     else if (peer === undefined) return
     else if (item[0] === ITEM.received) this.#confirmed(peer, route, readReceipt(item))
@@ -147,7 +142,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     this.#router.subscribers.delete(this)
     this.#stream.end()
     for (const peer of this.#peers.values()) this.#drop(peer)
-    this.#hasLeft(this.#router.closedError)
+    this.#ready.reject(this.#router.closedError)
   }
 
   driverClosed(): void {

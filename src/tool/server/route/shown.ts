@@ -91,8 +91,7 @@ export class Shown {
     const marked = new Shown(this.#what, 'none')
     for (const state of STATES[this.#what]) {
       const peek = (range: PeekOptions) => peekListed(queue, { ...options, ...range, state })
-      const shards: (number | undefined)[] = []
-      for await (const shard of shardsOf(peek)) shards.push(shard)
+      const shards = await Array.fromAsync(shardsOf(peek))
       const found = await allEnded(
         shards.map((shard) => lastOf(peek, shard, marked.#watermarks.get(shard)?.number ?? 0)),
       )

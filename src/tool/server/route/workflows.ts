@@ -116,14 +116,8 @@ async function readableRuns(
 ): Promise<readonly RunSummary[]> {
   const all = await workflows.summary({ ...options, limit: 0 })
   const names = all.map(({ workflow }) => workflow).filter(mayRead)
-  const lists = await Promise.all(names.map((workflow) => collect(list(workflow))))
+  const lists = await Promise.all(names.map((workflow) => Array.fromAsync(list(workflow))))
   return lists.flat().sort(newestFirst)
-}
-
-async function collect(runs: AsyncIterable<RunSummary>): Promise<RunSummary[]> {
-  const found: RunSummary[] = []
-  for await (const run of runs) found.push(run)
-  return found
 }
 
 /** The order of `workflows.list`. */

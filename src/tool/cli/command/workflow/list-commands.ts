@@ -1,6 +1,6 @@
 /** The commands that count, list, follow and retry runs. Also the option `--label` of orders. */
 
-import type { RunRetryOptions, RunSummary } from '../../../../api/workflow/definition/handle.ts'
+import type { RunRetryOptions } from '../../../../api/workflow/definition/handle.ts'
 import { RUN_STATES } from '../../../../api/workflow/history/head.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
 import {
@@ -72,8 +72,7 @@ const runs = commandOf(LIST_RUNS, ON_CLUSTER, {
       for await (const run of perform({ limit })) yield { json: run }
       return
     }
-    const found: RunSummary[] = []
-    for await (const run of perform({ limit: limit + 1 })) found.push(run)
+    const found = await Array.fromAsync(perform({ limit: limit + 1 }))
     const none = (found.length === 0 ? await unknownNote(client, line) : undefined) ?? 'there are no such runs'
     const note = found.length > limit ? `there are more than ${limit} runs: raise --limit` : undefined
     yield { ...listing(found, none, [RUN_HEADS, ...found.slice(0, limit).map(runRow)]), note }
