@@ -1,7 +1,7 @@
 /** The errors and warnings that every driver gives in the same words. */
 
 import { badArgument, invalidArgument } from '../base/argument.ts'
-import { TroupeError } from '../base/error.ts'
+import { isTroupeError, TroupeError } from '../base/error.ts'
 import { CHILD_RESULT_LIMIT_BYTES, LOCK_SHARES, PAYLOAD_LIMIT_BYTES } from '../base/limit.ts'
 import type { InspectedMessage, OutgoingMessage } from './contract.ts'
 import type { Fence, Revision } from './facet/call.ts'
@@ -234,4 +234,14 @@ export function cannotFind(driver: string): TroupeError {
 export function tooOld(what: string, version: string): TroupeError {
   const rule = `a cluster ${what} only once all nodes run version ${version} or later`
   return new TroupeError('UNSUPPORTED', `${rule}: upgrade them, and start those that are down`)
+}
+
+/** Resolves with `otherwise` if the driver lacks what `ask` needs, such as a kind of map or a look into its queues. */
+export async function ifSupported<Result>(otherwise: Result, ask: () => Promise<Result>): Promise<Result> {
+  try {
+    return await ask()
+  } catch (error) {
+    if (isTroupeError(error, 'UNSUPPORTED')) return otherwise
+    throw error
+  }
 }

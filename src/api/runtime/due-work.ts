@@ -1,13 +1,14 @@
 /** Waits until no work is due for a program: see docs/decisions/0113-due-work-is-read-from-the-engine.md. */
 
 import { type Pauses, pauseLength } from '../../base/backoff.ts'
-import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
+import { messageOf, TroupeError } from '../../base/error.ts'
 import { DEFAULT_DRAIN_MS, DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import { atDeadline } from '../../call/deadlines.ts'
 import { orAborted, pause } from '../../call/pause.ts'
 import { isTransient } from '../../call/retry.ts'
 import type { CallOptions, InspectedMessage, NamedQueue, QueueStats, ScheduleStatus } from '../../contract/contract.ts'
+import { ifSupported } from '../../contract/errors.ts'
 import { FIRING_HEADER } from '../../contract/model/rules.ts'
 import { within } from '../data/waiting.ts'
 import type { Activity, WorkCounts } from '../message/activity.ts'
@@ -78,7 +79,7 @@ export class DueWork {
   /** If the engine cannot count its messages, the workers get all the time. */
   async #workUntil(deadline: Millis): Promise<boolean> {
     const { clock, ending } = this.#parts
-    const isIdle = await ifSupported(() => this.#waitUntil(deadline, undefined))
+    const isIdle = await ifSupported(undefined, () => this.#waitUntil(deadline, undefined))
     if (isIdle === undefined) await pause(this.#parts, Math.max(0, deadline - clock.now()), ending)
     return isIdle === true
   }
@@ -136,7 +137,7 @@ export class DueWork {
     const queues = new Map<string, NamedQueue>()
     for (const { queue } of this.#parts.workers) if (queue !== undefined) queues.set(queue.name, queue)
     const { driver } = this.#parts
-    const all = (await ifSupported(() => driver.schedules.schedules(options))) ?? []
+    const all = (await ifSupported(undefined, () => driver.schedules.schedules(options))) ?? []
     const schedules = all.filter(({ queue }) => queues.has(queue))
     const schedule = await this.#dueSchedule(schedules, options)
     if (schedule !== undefined) return schedule
@@ -159,7 +160,7 @@ export class DueWork {
     for (const schedule of schedules) if (timeOf(schedule) < timeOf(first)) first = schedule
     if (first === undefined) return undefined
     const { id, queue } = first
-    const now = (await ifSupported(async () => driver.messages.time?.(queue, options))) ?? clock.wallTime()
+    const now = (await ifSupported(undefined, async () => driver.messages.time?.(queue, options))) ?? clock.wallTime()
     return timeOf(first) <= now ? `schedule '${id}' of queue '${queue}' is due` : undefined
   }
 
@@ -180,7 +181,7 @@ export class DueWork {
   ): Promise<number> {
     if (rules?.order === 'none') return 0
     const peek = async (state: 'waiting' | 'delayed', limit: number): Promise<readonly InspectedMessage[]> =>
-      (await ifSupported(() =>
+      (await ifSupported(undefined, () =>
         Array.fromAsync(this.#parts.driver.messages.peek(name, state, { ...options, limit })),
       )) ?? []
     const [first] = await peek('waiting', 1)
@@ -205,14 +206,4 @@ function timeOf(schedule: ScheduleStatus | undefined): number {
 function asOutage(error: unknown): string {
   if (!isTransient(error)) throw error
   return `the engine has not answered (${messageOf(error)})`
-}
-
-/** Resolves with undefined if the driver lacks the facet that `ask` reads. */
-async function ifSupported<Result>(ask: () => Promise<Result>): Promise<Result | undefined> {
-  try {
-    return await ask()
-  } catch (error) {
-    if (isTroupeError(error, 'UNSUPPORTED')) return undefined
-    throw error
-  }
 }

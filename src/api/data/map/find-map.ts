@@ -5,6 +5,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DIRECTORY_PLACEMENT, HASH_RANGE_PLACEMENT, isRanged, RANGE_PLACEMENT } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { ifSupported } from '../../../contract/errors.ts'
 import { checkName, placeOf } from '../name.ts'
 import {
   catalogueOf,
@@ -136,11 +137,6 @@ async function hasKeys(opener: MapOpener, map: MapIdentity, options: CallOptions
   return false
 }
 
-async function listedMaps(lister: MapLister, options: CallOptions): Promise<readonly MapIdentity[]> {
-  try {
-    return await lister.cluster.maps(options)
-  } catch (error) {
-    if (isTroupeError(error, 'UNSUPPORTED')) return []
-    throw error
-  }
+function listedMaps(lister: MapLister, options: CallOptions): Promise<readonly MapIdentity[]> {
+  return ifSupported<readonly MapIdentity[]>([], () => lister.cluster.maps(options))
 }

@@ -7,6 +7,7 @@ import type { Millis } from '../../../base/time.ts'
 import type { Once } from '../../../call/once.ts'
 import type { CallOptions, MapLimit, MapSize, Maps, ReadOptions } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
+import { ifSupported } from '../../../contract/errors.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import {
   catalogueOf,
@@ -61,8 +62,8 @@ export async function listMaps(
   const key = JSON.stringify([options.read, options.timeout])
   const [strong, eventual, paxos] = await Promise.all([
     shared?.refresh(key, list).finally(() => shared.forget(key)) ?? list(),
-    ifSupported(async () => driver.eventualMaps.list(options)),
-    ifSupported(async () =>
+    ifSupported([], async () => driver.eventualMaps.list(options)),
+    ifSupported([], async () =>
       registers === undefined ? driver.registers.list(options) : probeRegisters(driver, registers, options),
     ),
   ])
@@ -110,14 +111,4 @@ async function probeRegisters(
 
 function ofKind(kind: NamedMap['kind'], maps: readonly MapSize[]): readonly NamedMap[] {
   return maps.map((map) => ({ ...map, kind }))
-}
-
-/** The driver may not support maps of this kind. */
-async function ifSupported(list: () => Promise<readonly MapSize[]>): Promise<readonly MapSize[]> {
-  try {
-    return await list()
-  } catch (error) {
-    if (isTroupeError(error, 'UNSUPPORTED')) return []
-    throw error
-  }
 }

@@ -1,7 +1,7 @@
 /** Finds the starts that wait in queues. Children and messages become runs only when a program takes them. */
 
-import { isTroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { ifSupported } from '../../../contract/errors.ts'
 import { startsOf } from '../definition/define.ts'
 import { type Mail, mailOf } from '../history/mail.ts'
 import { RunStore } from '../history/store.ts'
@@ -30,13 +30,5 @@ export function countStarts(parts: WorkflowParts, workflow: string, options: Cal
     // A parent that knows of no program has stored its child already.
     const stored = await Promise.all([...ids].map((id) => store.readHead(id, options)))
     return waiting + stored.filter(({ head }) => head === undefined).length
-  })
-}
-
-/** Some drivers cannot look into their queues. */
-function ifSupported<Result>(otherwise: Result, look: () => Promise<Result>): Promise<Result> {
-  return look().catch((error: unknown) => {
-    if (isTroupeError(error, 'UNSUPPORTED')) return otherwise
-    throw error
   })
 }
