@@ -118,7 +118,7 @@ export async function askProgress(
   const answer = await shards.ask(MIGRATION_QUERY.progress, shard, options, (writer) => writer.u53(through))
   const reader = new ByteReader(answer, 1)
   const [revision, emitted, pending] = [reader.u53(), reader.u53(), reader.u32()]
-  return { revision, emitted, pending, lanes: reader.remaining > 0 ? reader.u32() : 0 }
+  return { revision, emitted, pending, lanes: reader.u32() }
 }
 
 function checkMarking({ subjects, mark }: Marking): void {
