@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { defineMap, type MapDefinition } from '../../src/api/data/map/map.ts'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
+import { Scan } from '../../src/native/engine/protocol/paxos/scan.ts'
 import { Fleet } from '../workload/fleet.ts'
 import { throttle } from '../workload/throttle.ts'
 import { Scene } from './scene.ts'
@@ -41,6 +42,22 @@ async function begin(seed: number) {
       const nodes = Array.from({ length: count }, () => fleet.start())
       await scene.pass(100)
       await untilReady(nodes)
+    },
+    /** Like `remove`, with a pause after each signal. No scan of registers ends before the kill. */
+    removeUnscanned: async (pauseMs: number, numbers: readonly number[]): Promise<string | undefined> => {
+      const nodes = numbers.map((number) => `n${number}` as NodeId)
+      const scans = vi.spyOn(Scan.prototype, 'isDone', 'get').mockReturnValue(false)
+      onTestFinished(() => scans.mockRestore())
+      for (const node of nodes) {
+        fleet.signal(node)
+        await scene.pass(pauseMs)
+      }
+      await scene.pass(KILL_MS)
+      for (const node of nodes) fleet.kill(node)
+      scans.mockRestore()
+      await untilReady(cluster.nodes)
+      const { troupe } = scene.application()
+      return (await scene.settled(troupe.map(required(MAPS[0], 'a map')).get('key-0')))?.value
     },
     /** Signals the nodes with these numbers in this order, and kills them. Returns the keys that the others lack. */
     remove: async (...numbers: number[]): Promise<string[]> => {
@@ -87,6 +104,18 @@ test.each(STOPS.map((stop, at) => ({ ...stop, seed: at + 1 })))(
     expect(await remove(...stopped)).toEqual([])
   },
 )
+
+test.each(
+  [4, 5, 6, 7].flatMap((one) => [
+    [one, 1, 2, 3],
+    [1, one, 2, 3],
+    [1, 2, 3, one],
+  ]),
+)('the registers need no scan when %i, %i, %i and %i of seven replicas stop in turn', async (...stopped) => {
+  const { grow, removeUnscanned } = await begin(1)
+  await grow(4)
+  expect(await removeUnscanned(600, stopped)).toBe('key-0')
+})
 
 test('a replica that has replaced one other has all registers, so it can be the last one', async () => {
   const { grow, remove } = await begin(1)

@@ -42,6 +42,8 @@ export interface AcceptorChangesPorts {
 const FIRST_MS: Millis = 3000
 /** How long the voters count as just changed, and how long a keeper must be well again before it gets registers. */
 const CALM_MS: Millis = 15_000
+/** How long two complete lists stay after one has lost a member. Some platforms kill a replica so long after its signal. */
+const HOLD_MS: Millis = 5000
 /** How far apart the signals of replicas that stop together may arrive. */
 const TOGETHER_MS: Millis = 500
 
@@ -53,6 +55,8 @@ export class AcceptorChanges {
   /** The Raft term whose leader has the report of this node, and needs it as soon as any node uses a register. */
   #informedTerm: Term | undefined
   #voters = { names: '', since: 0 }
+  /** The acceptors that neither vote nor are ready to. */
+  #absent = { names: '', since: 0 }
   /** When each node that has been a keeper was last none. */
   readonly #missedAt = new Map<NodeId, Millis>()
   /** When the copy on the newest keepers last lost one of them. */
@@ -103,6 +107,15 @@ export class AcceptorChanges {
     return keepers?.filter((node) => groups.voters.includes(node) || isSteady(node))
   }
 
+  #isWeakened(acceptors: Acceptors | undefined, keepers: readonly NodeId[] = []): boolean {
+    const { groups, clock } = this.#ports
+    const { present = [], next = [] } = acceptors ?? {}
+    const absent = [...present, ...next].filter(({ node }) => !groups.voters.includes(node) && !keepers.includes(node))
+    const names = absent.map(({ node }) => node).join()
+    if (names !== this.#absent.names) this.#absent = { names, since: clock.now() }
+    return absent.length > 0 && clock.now() - this.#absent.since < HOLD_MS
+  }
+
   #plan(acceptors: Acceptors | undefined): Acceptors | undefined {
     const { groups, clock, isAlive } = this.#ports
     if (acceptors === undefined && ![...this.#reports.values()].some(({ isUsed }) => isUsed)) return
@@ -123,6 +136,7 @@ export class AcceptorChanges {
       keepers,
       learners,
       isGrowing: learners.some((node) => isAlive(node) && !this.#ports.hasCopy(node)),
+      isWeakened: this.#isWeakened(acceptors, keepers),
       isShrinking: clock.now() - this.#shrunkAt < TOGETHER_MS,
       isUnsettled: clock.now() - this.#voters.since < CALM_MS,
       members: members.filter((node) => !lost.includes(node)),

@@ -24,6 +24,8 @@ export interface AcceptorView {
   readonly learners?: readonly NodeId[]
   /** Whether the voters have just changed, so that further stops may follow. Default: false. */
   readonly isUnsettled?: boolean
+  /** Whether an acceptor of either list has just stopped or stalled, so that others may follow. Default: false. */
+  readonly isWeakened?: boolean
   /** Whether one of the newest keepers has just gone, so that others may go with it. Default: false. */
   readonly isShrinking?: boolean
   /** Whether further keepers are about to be ready, so that one copy can serve all new ones. Default: false. */
@@ -93,8 +95,9 @@ function nextLists(view: AcceptorView, acceptors: Acceptors): Acceptors | undefi
   if (isWell && isGoal(present) && isGoal(next))
     return isCopied ? undefined : { epoch, present, next, floor, isCopied: true }
   if (!isCopied) return keep(isGoal(present) && !isSame(next, voters) ? present : next)
-  // The next stop of a deploy finds the newest list complete. Without a living majority, it is too early to choose.
-  const mayWait = view.isUnsettled === true && isWell && isSame(other, newest) && !isSame(best, voters)
+  // The next stop of a deploy finds both lists complete. Without a living majority, it is too early to choose.
+  const isInDeploy = view.isUnsettled === true && isSame(other, newest) && !isSame(best, voters)
+  const mayWait = isWell && (isInDeploy || view.isWeakened === true)
   return mayWait || (worth(best) < WORTH.lives && worth(other) >= WORTH.isListed) ? undefined : keep(best)
 }
 

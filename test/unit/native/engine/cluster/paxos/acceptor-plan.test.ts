@@ -102,6 +102,9 @@ test('the newest keepers get all Paxos registers beside the voters, and either l
   expect(after({})).toBeUndefined()
   expect(after({ keepers: old })).toBe('4: n1:1 n2:2 n3:3')
   expect(after({ nodes: young, keepers: young })).toBe('4: n6:6 n5:5 n4:4')
+  const withoutN6 = { keepers: nodes('n5', 'n4', ...old) }
+  expect(after({ ...withoutN6, isWeakened: true })).toBeUndefined()
+  expect(after(withoutN6)).toMatch(/^4: n1:1 n2:2 n3:3/)
   const withoutN1 = { nodes: nodes('n2', 'n3', 'n6'), keepers: [...young, ...old.slice(1)] }
   expect(after({ ...withoutN1, isUnsettled: true })).toBeUndefined()
   expect(after(withoutN1)).toBe('4: n1:1 n2:2 n3:3 > n2:2 n3:3 n6:6')
