@@ -77,9 +77,7 @@ export class BufferReclaimer {
     this.#expected -= bytes
     const isDue = this.#bytes >= YOUNG_BYTES
     this.#bytes += bytes
-    // A turn has no end while the answers of a scan keep coming.
-    if (this.#bytes >= 2 * YOUNG_BYTES) this.#look()
-    else if (!isDue && this.#bytes >= YOUNG_BYTES) setImmediate(() => this.#look())
+    if (!isDue && this.#bytes >= YOUNG_BYTES) setImmediate(() => this.#look())
   }
 
   /** Counts a chunk that a socket has read into a buffer of its own. */

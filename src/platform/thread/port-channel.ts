@@ -3,6 +3,7 @@
 import { performance } from 'node:perf_hooks'
 import { setImmediate } from 'node:timers'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { Ring } from '../../base/collection/ring.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import { FrameSlot } from './frame-slot.ts'
@@ -80,9 +81,8 @@ export class PortChannel implements Channel {
   #sent = 0
   /** The value of `#sent` when a frame last went through the port. */
   #posted = 0
-  /** Frames that wait for the next round of the event loop, from index `#taken` on. */
-  #deferred: Uint8Array[] = []
-  #taken = 0
+  /** Frames that wait for the next round of the event loop. The sender's budget limits them. */
+  readonly #deferred = new Ring<Uint8Array>(Number.POSITIVE_INFINITY)
   /** The number of bytes that were delivered in this round of the event loop. */
   #delivered = 0
   readonly #onTurn = (): void => this.#deliverDeferred()
@@ -212,16 +212,12 @@ export class PortChannel implements Channel {
 
   #deliverDeferred(): void {
     this.#delivered = 0
-    while (this.#taken < this.#deferred.length && this.#delivered < TURN_BYTES) {
-      const frame = this.#deferred[this.#taken++]
-      if (frame !== undefined) this.#deliver(frame)
+    while (this.#delivered < TURN_BYTES) {
+      const frame = this.#deferred.shift()
+      if (frame === undefined) return
+      this.#deliver(frame)
     }
-    if (this.#taken < this.#deferred.length) {
-      setImmediate(this.#onTurn)
-      return
-    }
-    this.#deferred = []
-    this.#taken = 0
+    if (this.#deferred.length > 0) setImmediate(this.#onTurn)
   }
 
   #deliver(frame: Uint8Array): void {

@@ -2,6 +2,7 @@ import { Worker } from 'node:worker_threads'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { Channel } from '../../../../src/native/format/wire/channel.ts'
 import { directChannels } from '../../../../src/native/format/wire/direct-channel.ts'
+import { garbageCollector } from '../../../../src/platform/system/garbage.ts'
 import { PortChannel, portEnds } from '../../../../src/platform/thread/port-channel.ts'
 
 const cleanups: (() => void)[] = []
@@ -101,6 +102,22 @@ test('a channel between threads closes when the thread on its other side ends', 
   channel.onClose((reason) => reasons.push(reason))
   channel.send(new Uint8Array(1))
   await until(() => expect(reasons).toMatchObject([{ code: 'CLOSED' }]))
+})
+
+test('a channel between threads keeps no frame that it has delivered, also while further frames wait', async () => {
+  const [near, far] = portEnds()
+  const [application, engine] = [new PortChannel(near), new PortChannel(far)]
+  cleanups.push(() => application.close())
+  const delivered: WeakRef<ArrayBufferLike>[] = []
+  const kept = Promise.withResolvers<number>()
+  application.onFrame(({ buffer }) => {
+    if (delivered.push(new WeakRef(buffer)) !== 50) return
+    garbageCollector()('everything')
+    kept.resolve(delivered.filter((frame) => frame.deref() !== undefined).length)
+  })
+  // Each of these frames takes a turn of the event loop, so the others wait.
+  for (let at = 0; at < 100; at++) engine.send(new Uint8Array(64 * 1024))
+  expect(await kept.promise).toBe(1)
 })
 
 /** Frames that start with their number; most are small enough for the slot, some are not. */
