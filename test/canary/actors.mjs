@@ -74,6 +74,14 @@ export const ACTORS = [
     options: ['--workload', 'bank'],
   },
   {
+    name: 'answer the calls of a shared commit before that commit',
+    file: 'api/entity/run/shared-commit.js',
+    find: 'if (await this.#ended.promise) return true;',
+    replace: 'return true;',
+    seeds: 40,
+    options: ['--workload', 'entity'],
+  },
+  {
     name: "freeze the application's objects in the state of an entity",
     file: 'api/entity/state/frozen.js',
     find: 'sealed = shallowCopy(value);',

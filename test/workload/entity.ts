@@ -15,6 +15,7 @@ import { type Audited, attempt, auditor, producer, type Workload, type WorkloadP
 const HOSTS = 4
 const IDS = ['a', 'b', 'c', 'd', 'e', 'f']
 const PAUSE_MS: Millis = 60
+const BURST = 6
 const CALL_MS: Millis = 5000
 const LONGEST_TIMER_MS = 3000
 /** How long timers may take after the faults, because failed attempts are repeated with growing pauses. */
@@ -90,7 +91,9 @@ function host(number: number, log: Log): Program {
       // Use a new client number in the history, because a killed program may have left a call without an outcome.
       if (count === 0) client = ++log.clients
       const id = IDS[context.random.below(IDS.length)] ?? ''
-      if (context.random.next() < 0.1) await plan(log, { troupe, context, id }, `${client}:${count}`)
+      const choice = context.random.next()
+      if (choice < 0.1) await plan(log, { troupe, context, id }, `${client}:${count}`)
+      else if (choice < 0.2) await burst(log, { troupe, context, id })
       else if (!(await operate(log, { troupe, context, id }, { client, count }))) client = ++log.clients
     },
   })
@@ -124,6 +127,11 @@ async function operate(
     giveUp(operation, made.code)
   }
   return made.outcome !== 'unknown'
+}
+
+/** Makes calls at once, so that they wait for each other, and share a commit. */
+async function burst(log: Log, place: Place): Promise<void> {
+  await Promise.all(Array.from({ length: BURST }, () => operate(log, place, { client: ++log.clients, count: 0 })))
 }
 
 async function plan({ planned }: Log, { troupe, context, id }: Place, name: string): Promise<void> {

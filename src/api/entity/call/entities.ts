@@ -144,6 +144,7 @@ export class Entities implements Working {
     const parts = {
       ...this.#parts,
       residentsOf: this.#kind.residentsOf,
+      plainHandlers: new Map<string, boolean>(),
       gatedMaps: (gate?.driver() ?? this.#parts.driver).maps,
       nextTime: (cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis) =>
         this.#next(cron, after),

@@ -6,35 +6,27 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { pause } from '../../../call/pause.ts'
-import { isOutage, type RetryPorts, retryDelay } from '../../../call/retry.ts'
+import { isOutage, retryDelay } from '../../../call/retry.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
-import { isPromise, retryOutages } from '../../data/waiting.ts'
+import { isPromise } from '../../data/waiting.ts'
 import { type HandledWork, showFailure, surround } from '../../message/around.ts'
 import { tracedEffects } from '../../message/settlement.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
-import { copyTree, findParts, freeze, frozenCopy, type GivenObjects, type View } from '../state/frozen.ts'
-import { readState } from '../state/journal.ts'
-import { type EntityRecord, isPresent, isStored, KEEP_MS, STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
-import {
-  type Found,
-  isUnreadable,
-  loadEntity,
-  loadUnread,
-  nothingStored,
-  type StoredEntity,
-  storing,
-} from '../state/stored.ts'
+import { isStored, STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
+import { type Found, isUnreadable, loadEntity, loadUnread } from '../state/stored.ts'
 import { synchronous } from '../state/synchronous.ts'
 import { alone } from './alone.ts'
-import { cleanupOf, isCleanup } from './cleanup.ts'
+import { isCleanup } from './cleanup.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import { type GroupCommit, isFencedOut } from './group-commit.ts'
-import { isStep, withRequest } from './repeat.ts'
-import { copyFor, pass, type Reply, type Request } from './request.ts'
-import { type Before, EntityRun, type RunParts } from './run.ts'
-import type { NextState } from './run-state.ts'
+import { type Change, KnownEntity } from './known-entity.ts'
+import { failureOf } from './lost-commit.ts'
+import { isStep, mayHaveRun, withRequest } from './repeat.ts'
+import { copyFor, pass, type Request } from './request.ts'
+import { EntityRun, type LiveEntity, type RunParts } from './run.ts'
+import { SharedCommit } from './shared-commit.ts'
 import { callable, type Task, taskOf, unknownHandler } from './task.ts'
 import { type Failure, traceRun } from './trace.ts'
 
@@ -44,6 +36,11 @@ const WAITING_LIMIT = 10_000
 const GRACE_MS: Millis = 1000
 /** The pauses between attempts to load an entity that cannot be loaded. */
 const QUARANTINE: Pauses = { firstMs: 1000, longestMs: 60_000 }
+
+/** The caller for whom a commit is repeated through an outage. */
+type Caller = Pick<Request, 'isOver'>
+/** A shared commit is not repeated: its calls run again alone, each for as long as its own caller waits. */
+const ONE_TRY: Caller = { isOver: true }
 
 const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
 
@@ -80,35 +77,21 @@ interface Quarantine {
   readonly failures: number
 }
 
-/** The effects of one run, and the entity after it. */
-interface Change {
-  readonly effects: readonly TransactionEffect[]
-  /** The stored bytes of the entity: see {@link StoredEntity.bytes}. */
-  readonly bytes: Uint8Array
-  readonly record: EntityRecord
-  /** The new state, if it need not be decoded again. */
-  readonly view: View | undefined
-}
-
 /** The end of the work for a request, with the error if it has failed. */
 type Served = Failure | undefined | Promise<Failure | undefined>
 
-export class Instance implements Before {
+export class Instance implements LiveEntity {
   readonly id: string
   /** The run of the present handler; undefined between runs. */
   run: EntityRun | undefined
   readonly #shard: EntityShard
-  #stored: StoredEntity | undefined
-  /** The entity without its unreadable state, while it is repaired or deleted. Queries never see it. */
-  #unread: StoredEntity | undefined
-  #loading: Promise<StoredEntity> | undefined
-  /** The committed state; undefined until somebody needs it. */
-  #view: View | undefined
+  /** The committed entity; undefined until it is loaded. */
+  #known: KnownEntity | undefined
+  /** Whether the present run repairs or deletes an unreadable state. Queries never see that state. */
+  #isUnread = false
+  #loading: Promise<KnownEntity> | undefined
   /** Counts the calls of `forget`, so that the result of a load that began before one is not kept. */
   #forgotten = 0
-  #initial: Uint8Array | undefined
-  /** The objects of the state of an entity that keeps events. */
-  #parts: WeakSet<object> | undefined
   #waiting: Ring<Request> | undefined
   /** The commit under way, if it has effects that others can see before its answer arrives here. */
   #emitting: Promise<unknown> | undefined
@@ -164,19 +147,55 @@ export class Instance implements Before {
   forget(): void {
     this.#forgotten++
     this.#loading = undefined
-    this.#stored = undefined
-    this.#unread = undefined
-    this.#view = undefined
+    this.#known = undefined
+    this.#isUnread = false
     this.#quarantine = undefined
   }
 
   /** Serves a request, and then those that have come meanwhile. */
   async #work(first: Request): Promise<void> {
     this.#isBusy = true
-    for (let request: Request | undefined = first; request !== undefined; request = this.#waiting?.shift())
-      if (!request.isOver) await this.#beginAloneIfSuspect(request, this.#serve.bind(this, request))
+    for (let request: Request | undefined = first; request !== undefined; request = this.#waiting?.shift()) {
+      const known = this.#known
+      if (known === undefined || !this.#mayShare(this.#waiting?.at(0), known) || !this.#mayShare(request, known))
+        await this.#serveAlone(request)
+      else for (const refused of await this.#serveTogether(request, known)) await this.#serveAlone(refused)
+    }
     this.#isBusy = false
     this.#waiting = undefined
+  }
+
+  #serveAlone(request: Request): Served | Promise<void> {
+    return request.isOver ? undefined : this.#beginAloneIfSuspect(request, () => this.#serve(request, undefined))
+  }
+
+  /** Serves a request and those behind it with one commit. Resolves with those that must run again alone. */
+  async #serveTogether(first: Request, known: KnownEntity): Promise<readonly Request[]> {
+    const { clock } = this.#shard.parts
+    const shared = new SharedCommit(known, clock.now())
+    const served: unknown[] = []
+    const hasNext = (): boolean => shared.hasRoom(clock.now()) && this.#mayShare(this.#waiting?.at(0), shared.entity)
+    for (
+      let next: Request | undefined = first;
+      next !== undefined;
+      next = hasNext() ? this.#waiting?.shift() : undefined
+    ) {
+      const [request, turn] = [next, shared.turn()]
+      served.push(this.#begin(request, () => this.#serve(request, shared)))
+      await turn
+    }
+    const { entity, emitted } = shared
+    await shared.end(() => (entity === known ? this.isHeld : this.#commit(entity.change(emitted), ONE_TRY, emitted)))
+    await Promise.all(served)
+    return shared.refused
+  }
+
+  /** Whether the handler of a request may begin on a state that is not committed. Nothing else may answer the request. */
+  #mayShare(request: Request | undefined, { record }: KnownEntity): boolean {
+    const { plainHandlers, engineClock } = this.#shard.parts
+    if (request === undefined || plainHandlers.get(request.handler) !== true) return false
+    const isReady = !request.isOver && request.suspicion === undefined && !engineClock.isStale
+    return isReady && this.#shard.takes(request) && !mayHaveRun(request, record.calls)
   }
 
   #beginAloneIfSuspect(request: Request, work: () => Served): Served | Promise<void> {
@@ -204,18 +223,18 @@ export class Instance implements Before {
   /** Runs a query on the committed state. The query does not wait for handlers. Most queries need no promise. */
   #answer(request: Request): Served {
     const isPlain = this.#emitting === undefined && this.#shard.parts.around === undefined
-    const stored = isPlain ? this.#stored : undefined
-    return stored === undefined ? this.#answerLater(request) : this.#query(request, stored)
+    const known = isPlain ? this.#known : undefined
+    return known === undefined ? this.#answerLater(request) : this.#query(request, known)
   }
 
   async #answerLater(request: Request): Promise<Failure | undefined> {
     try {
       if (this.#emitting !== undefined) await this.#emitting
-      const stored = this.#stored ?? (await this.#loaded(request))
+      const known = this.#known ?? (await this.#loaded(request))
       const { around } = this.#shard.parts
-      if (stored === undefined) request.moved()
-      else if (around === undefined) return this.#query(request, stored)
-      else this.#pass(request, await surround(around, this.#workOf(request), () => this.#resultOf(request, stored)))
+      if (known === undefined) request.moved()
+      else if (around === undefined) return this.#query(request, known)
+      else this.#pass(request, await surround(around, this.#workOf(request), () => this.#resultOf(request, known)))
       return undefined
     } catch (error) {
       this.#refuse(request, error)
@@ -223,9 +242,9 @@ export class Instance implements Before {
     }
   }
 
-  #resultOf(request: Request, { record }: StoredEntity): unknown {
+  #resultOf(request: Request, known: KnownEntity): unknown {
     const { queries, name } = this.definition
-    const view = { id: this.id, state: this.#viewOf(record).state }
+    const view = { id: this.id, state: known.view }
     return synchronous(callable(queries[request.handler])(view, ...request.input), 'a query', name)
   }
 
@@ -249,9 +268,9 @@ export class Instance implements Before {
     return Promise.race([surround(around, work, () => Promise.race([handler(run, ...input), late])), late])
   }
 
-  #query(request: Request, stored: StoredEntity): Failure | undefined {
+  #query(request: Request, known: KnownEntity): Failure | undefined {
     try {
-      this.#pass(request, this.#resultOf(request, stored))
+      this.#pass(request, this.#resultOf(request, known))
       return undefined
     } catch (error) {
       this.#refuse(request, error)
@@ -259,69 +278,104 @@ export class Instance implements Before {
     }
   }
 
-  /** Runs a handler, and commits its changes. Resolves with the error if that fails. */
-  async #serve(request: Request): Promise<Failure | undefined> {
+  /**
+   * Runs a handler, and commits its changes. Resolves with the error if that fails.
+   *
+   * @param shared the commit of the calls before this one, on whose state the handler begins
+   */
+  async #serve(request: Request, shared: SharedCommit | undefined): Promise<Failure | undefined> {
     const { clock, engineClock, handlers, around } = this.#shard.parts
     const { name } = this.#shard.definition
     let run: EntityRun | undefined
     let began: Millis | undefined
     let work: HandledWork | undefined
     try {
-      if (engineClock.isStale || request.due !== undefined) await this.#checkClock(request)
-      const stored = this.#stored ?? (await this.#loaded(request))
-      if (stored === undefined || !this.#shard.takes(request)) {
-        request.moved()
-        return undefined
+      let known = shared?.entity
+      if (known === undefined) {
+        if (engineClock.isStale || request.due !== undefined) await this.#checkClock(request)
+        known = this.#known ?? (await this.#loaded(request))
+        if (known === undefined || !this.#shard.takes(request)) return void request.moved()
+        // The caller may have given up while the entity was loaded.
+        if (request.isOver) return undefined
+        if (isCleanup(request.due, known.record)) return await this.#cleanUp(request, known)
       }
-      // The caller may have given up while the entity was loaded.
-      if (request.isOver) return undefined
-      if (isCleanup(request.due, stored.record)) return await this.#cleanUp(request)
-      const task = taskOf(request, stored.record, this.definition, this.#shard.parts)
+      const task = taskOf(request, known.record, this.definition, this.#shard.parts)
       if (task === undefined) return undefined
-      run = new EntityRun(this.#shard.parts, this, request)
-      this.run = run
-      if (request.due !== undefined) run.fired(request.due.timer, request.due.isSkipped)
-      request.begin(run)
+      run = this.#beginRun(request, known)
       began = clock.now()
       if (around !== undefined && task.isBuiltIn !== true) work = this.#workOf(request)
       let result = this.#handle(run, task, work)
+      if (!this.#notePlain(run, result)) shared?.close()
       if (isPromise(result)) result = await result
       run.end()
       handlers?.ended('entity', name, clock.now() - began, false)
       began = undefined
       // Nobody reads the result of a timer.
-      if (request.due !== undefined) result = undefined
-      const reply = copyFor(request, result, this.#shard.parts.codec.for(this.definition))
-      const next = run.nextState()
-      const emitted = run.hasEffects ? tracedEffects(this.#shard.parts.tracer, await run.effects()) : NO_EFFECTS
-      const change = this.#change(run, next, emitted, reply)
-      const committed = change && this.#commit(change, request)
-      if (emitted.length > 0) this.#emitting = committed?.catch(() => {})
-      const isDone = committed === undefined ? this.#shard.isHeld : await committed
-      if (isDone) run.steps?.settle(request.since === undefined)
-      if (isDone) this.#count(request, 'timers')
-      if (isDone) pass(request, reply)
-      else request.moved()
-      return undefined
+      await this.#finish(run, known, request.due === undefined ? result : undefined, shared)
+      return shared?.failure
     } catch (error) {
+      run?.end()
       if (began !== undefined) handlers?.ended('entity', name, clock.now() - began, true)
       else showFailure(around, work, error)
-      if (run !== undefined && this.#shard.isHeld) this.#count(request, 'failures')
-      // A handler that fails after the loss of the shard was told to stop, so the next program runs it again.
-      if (began !== undefined && !this.#shard.isHeld) request.moved()
-      // If the handler itself throws `VERSION_SKEW`, the error is about an entity that it has called.
-      else if (began !== undefined) request.reject(error)
-      else this.#refuse(request, error)
-      // A timer or another run may make a failed call again much later. Other callers do so only if the answer is lost.
-      if (this.isHeld && request.due === undefined && request.step === undefined) run?.steps?.settle(false)
+      // The error may follow from changes that are not committed yet.
+      if (shared !== undefined && !(await shared.wait(request, false))) return shared.failure
+      this.#fail(request, run, error, began !== undefined)
       return { error }
     } finally {
-      run?.end()
+      // The call may have ended without a run.
+      shared?.close()
       run?.noteWritten()
-      this.run = undefined
-      this.#emitting = undefined
-      if (this.#unread !== undefined) this.forget()
+      if (this.run === run) this.run = undefined
+      if (this.#isUnread) this.forget()
     }
+  }
+
+  #beginRun(request: Request, known: KnownEntity): EntityRun {
+    const run = new EntityRun(this.#shard.parts, known, request)
+    this.run = run
+    if (request.due !== undefined) run.fired(request.due.timer, request.due.isSkipped)
+    request.begin(run)
+    return run
+  }
+
+  /** Notes whether a handler has finished at once, and has called no entity. Timers and operators have no handler's name. */
+  #notePlain({ handler, steps }: EntityRun, result: unknown): boolean {
+    const { plainHandlers } = this.#shard.parts
+    const isPlain = !isPromise(result) && steps === undefined && plainHandlers.get(handler) !== false
+    if (handler !== '') plainHandlers.set(handler, isPlain)
+    return isPlain
+  }
+
+  /** Commits the changes of a handler that has returned, and answers its caller. */
+  async #finish(run: EntityRun, known: KnownEntity, result: unknown, shared: SharedCommit | undefined): Promise<void> {
+    const { parts } = this.#shard
+    const { request } = run
+    const reply = copyFor(request, result, parts.codec.for(this.definition))
+    const after = known.after(run, (calls) => withRequest(this.#shard.unanswered(calls), request, reply, parts))
+    const emitted = run.hasEffects ? tracedEffects(parts.tracer, await run.effects()) : NO_EFFECTS
+    const isShared = shared?.add(after ?? known, emitted, reply) === true
+    if (shared !== undefined && !(await shared.wait(request, isShared && after !== undefined))) return
+    if (!isShared) {
+      // After a lost answer, only a load tells the revision of the shared commit.
+      if (shared !== undefined && this.#known !== known) return void shared.refused.push(request)
+      if (after !== undefined) after.stored = known.stored
+      const isDone = after === undefined ? this.isHeld : await this.#commit(after.change(emitted), request, emitted)
+      if (!isDone) return request.moved()
+    }
+    run.steps?.settle(request.since === undefined)
+    this.#count(request, 'timers')
+    pass(request, reply)
+  }
+
+  #fail(request: Request, run: EntityRun | undefined, error: unknown, isOfHandler: boolean): void {
+    if (run !== undefined && this.isHeld) this.#count(request, 'failures')
+    if (!isOfHandler) this.#refuse(request, error)
+    // If the handler itself throws `VERSION_SKEW`, the error is about an entity that it has called.
+    else if (this.isHeld) request.reject(error)
+    // A handler that fails after the loss of the shard was told to stop, so the next program runs it again.
+    else request.moved()
+    // A timer or another run may make a failed call again much later. Other callers do so only if the answer is lost.
+    if (this.isHeld && request.due === undefined && request.step === undefined) run?.steps?.settle(false)
   }
 
   #count({ due }: Request, what: 'timers' | 'failures'): void {
@@ -333,20 +387,20 @@ export class Instance implements Before {
   async #checkClock(request: Request): Promise<void> {
     const { engineClock } = this.#shard.parts
     if (request.due !== undefined) {
-      const stored = this.#stored ?? (await this.#loaded(request))
-      engineClock.reached(stored?.record.timers.get(request.due.timer)?.at ?? 0)
+      const known = this.#known ?? (await this.#loaded(request))
+      engineClock.reached(known?.record.timers.get(request.due.timer)?.at ?? 0)
     }
     if (!engineClock.isStale) return
     const compared = this.#throughOutage(request, () => engineClock.compare(this.#shard.definition.map, this.id, {}))
     // Load the entity meanwhile, which saves a round trip. The load of a repair must not outlive its request.
-    await Promise.all([compared, request.order === undefined && (this.#stored ?? this.#loaded(request))])
+    await Promise.all([compared, request.order === undefined && (this.#known ?? this.#loaded(request))])
   }
 
   /** Removes the record that a deletion has left, or waits once more if runs may still repeat their steps. */
-  async #cleanUp(request: Request): Promise<undefined> {
-    const calls = this.#shard.unanswered(this.#record.calls.filter(isStep))
-    const change = this.#changeTo({ ...this.#record, calls }, NO_EFFECTS, undefined, STEP_KEEP_MS)
-    if (await this.#commit(change, request)) request.resolve(undefined)
+  async #cleanUp(request: Request, known: KnownEntity): Promise<undefined> {
+    const calls = this.#shard.unanswered(known.record.calls.filter(isStep))
+    const change = known.with({ ...known.record, calls }).change(NO_EFFECTS, STEP_KEEP_MS)
+    if (await this.#store(change, request)) request.resolve(undefined)
     else request.moved()
     return undefined
   }
@@ -369,45 +423,23 @@ export class Instance implements Before {
     })
   }
 
-  /**
-   * Collects the effects of a run; undefined if it had none. A run with steps always stores its call, so that it is not
-   * repeated after the called entities have forgotten the steps.
-   */
-  #change(
-    run: EntityRun,
-    next: NextState | undefined,
-    emitted: readonly TransactionEffect[],
-    reply: Reply,
-  ): Change | undefined {
-    const record = this.#record
-    const timers = run.timersAfter
-    // An entity with timers must exist, so a change of its timers stores the initial state if there is none yet.
-    const state = next?.state ?? (timers === record.timers ? record.state : this.encodedState)
-    if (state.length === 0 && next !== undefined) this.#initial = undefined
-    const isSame = state.length === 0 ? !isPresent(record) : state === record.state && timers === record.timers
-    if (isSame && emitted.length === 0 && run.steps === undefined) {
-      if (next !== undefined) this.#view = undefined
-      return undefined
-    }
-    const calls = withRequest(this.#shard.unanswered(record.calls), run.request, reply, this.#shard.parts)
-    return this.#changeTo({ version: record.version, state, timers, calls }, emitted, next ? next.view : this.#view)
-  }
-
-  #changeTo(record: EntityRecord, emitted: readonly TransactionEffect[], view?: View, delay = KEEP_MS): Change {
-    const { definition, parts } = this.#shard
-    const { effect, bytes } = storing(this.#base, record, { map: definition.map, id: this.id })
-    const cleanup = cleanupOf(record, this.id, definition, { codec: parts.codec, delay })
-    const others = cleanup === undefined ? emitted : [...emitted, cleanup]
-    return { effects: others.length === 0 ? [effect] : [...others, effect], bytes, record, view }
-  }
-
-  /** Commits the changes of a run. Returns false if this program does not run the entity any more. */
-  async #commit({ effects, bytes, record, view }: Change, request: Request): Promise<boolean> {
+  /** Stores an entity. Returns false if this program does not run it any more. */
+  async #commit(change: Change, caller: Caller, emitted: readonly TransactionEffect[]): Promise<boolean> {
+    const committed = this.#store(change, caller)
+    if (emitted.length > 0) this.#emitting = committed.catch(() => {})
     try {
-      const revision = await this.#throughOutage(request, () => this.#shard.commits.commit(this.id, effects))
+      return await committed
+    } finally {
+      this.#emitting = undefined
+    }
+  }
+
+  async #store({ entity, effects, bytes }: Change, caller: Caller): Promise<boolean> {
+    try {
+      const revision = await this.#throughOutage(caller, () => this.#shard.commits.commit(this.id, effects))
       if (revision === undefined) return false
-      this.#stored = { revision: isStored(record) ? revision : 0n, bytes, record }
-      this.#view = view
+      entity.stored = { revision: isStored(entity.record) ? revision : 0n, bytes, record: entity.record }
+      this.#known = entity
       return true
     } catch (error) {
       if (isFencedOut(error)) {
@@ -425,7 +457,7 @@ export class Instance implements Before {
     }
   }
 
-  #loaded(request: Request): Promise<StoredEntity | undefined> {
+  #loaded(request: Request): Promise<KnownEntity | undefined> {
     return this.#throughOutage(request, () => (request.order === undefined ? this.#load() : this.#loadRaw()))
   }
 
@@ -433,7 +465,7 @@ export class Instance implements Before {
    * Repeats work that has no effect because of an outage, until the caller gives up. Resolves with undefined if this
    * program does not run the entity any more.
    */
-  async #throughOutage<Result>(request: Request, work: () => Promise<Result>): Promise<Result | undefined> {
+  async #throughOutage<Result>(caller: Caller, work: () => Promise<Result>): Promise<Result | undefined> {
     for (let failures = 0; ; failures++) {
       try {
         return await work()
@@ -442,13 +474,13 @@ export class Instance implements Before {
         const mayRepeat = isTroupeError(error) && error.outcome === 'failed' && error.code !== 'OVERLOADED'
         if (!mayRepeat || !isOutage(error)) throw error
         if (!this.#shard.isHeld) return undefined
-        if (request.isOver) throw error
+        if (caller.isOver) throw error
       }
       await pause(this.#shard.parts, retryDelay(this.#shard.parts, failures))
     }
   }
 
-  #load(): Promise<StoredEntity> {
+  #load(): Promise<KnownEntity> {
     const { parts } = this.#shard
     const { clock } = parts
     if (this.#quarantine !== undefined && clock.now() < this.#quarantine.until)
@@ -462,15 +494,17 @@ export class Instance implements Before {
   }
 
   /** Decodes what a load has found, and keeps it if the load is still current. */
-  #take(found: Found, isCurrent: boolean): StoredEntity {
+  #take(found: Found, isCurrent: boolean): KnownEntity {
     try {
-      const { stored, decoded } = loadEntity(found, this.definition, this.id, this.#shard.parts.codec)
-      if (!isCurrent) return stored
+      const { codec } = this.#shard.parts
+      const { stored, decoded } = loadEntity(found, this.definition, this.id, codec)
+      const known = new KnownEntity(this, codec, stored)
+      if (!isCurrent) return known
       this.#loading = undefined
       this.#quarantine = undefined
-      this.#stored = stored
-      if (decoded !== undefined) this.#view = this.#asView(decoded.state)
-      return stored
+      this.#known = known
+      if (decoded !== undefined) known.show(decoded.state)
+      return known
     } catch (error) {
       return this.#notLoaded(error, isCurrent)
     }
@@ -493,63 +527,12 @@ export class Instance implements Before {
     return this.#shard.definition
   }
 
-  get exists(): boolean {
-    return isPresent(this.#record)
-  }
-
-  get timers(): EntityRecord['timers'] {
-    return this.#record.timers
-  }
-
   get isHeld(): boolean {
     return this.#shard.isHeld
   }
 
-  copyState(given: GivenObjects): unknown {
-    if (this.#view?.isTree === true) return copyTree(this.#view.state, given)
-    const state = this.#decoded(this.#record)
-    findParts(state, given)
-    return state
-  }
-
-  frozen(state: unknown): unknown {
-    this.#parts ??= new WeakSet()
-    return frozenCopy(state, this.#parts, this.#shard.parts.codec)
-  }
-
-  #asView(state: unknown): View {
-    return this.definition.apply === undefined
-      ? { state, isTree: freeze(state) }
-      : { state: this.frozen(state), isTree: false }
-  }
-
-  get view(): unknown {
-    return this.#viewOf(this.#record).state
-  }
-
-  #viewOf(record: EntityRecord): View {
-    if (this.#view !== undefined) return this.#view
-    const view = this.#asView(this.#decoded(record))
-    if (record === this.#stored?.record) this.#view = view
-    return view
-  }
-
-  #decoded(record: EntityRecord): unknown {
-    const { definition, parts } = this.#shard
-    return readState(definition, { version: record.version, state: this.#encodedState(record) }, parts.codec)
-  }
-
-  get #record(): EntityRecord {
-    return this.#base.record
-  }
-
-  /** The stored entity that the present run changes. */
-  get #base(): StoredEntity {
-    return this.#unread ?? this.#stored ?? nothingStored(this.#shard.definition)
-  }
-
   /** Loads the entity to repair or delete it, which needs no readable state. */
-  async #loadRaw(): Promise<StoredEntity> {
+  async #loadRaw(): Promise<KnownEntity> {
     const { parts, definition } = this.#shard
     this.#quarantine = undefined
     try {
@@ -557,42 +540,8 @@ export class Instance implements Before {
     } catch (error) {
       if (!isUnreadable(error)) throw error
     }
-    this.#unread = await loadUnread(parts, definition, this.id)
-    return this.#unread
+    const stored = await loadUnread(parts, definition, this.id)
+    this.#isUnread = true
+    return new KnownEntity(this, parts.codec, stored)
   }
-
-  get encodedState(): Uint8Array {
-    return this.#encodedState(this.#record)
-  }
-
-  /** Creates the state of an entity that does not exist, and remembers it to see whether a handler changes it. */
-  #encodedState(record: EntityRecord): Uint8Array {
-    if (isPresent(record)) return record.state
-    this.#initial ??= this.firstState()
-    return this.#initial
-  }
-
-  firstState(): Uint8Array {
-    const { definition, parts } = this.#shard
-    return parts.codec.for(definition).encode(synchronous(definition.state(this.id), '`state`', definition.name))
-  }
-}
-
-/**
- * Resolves with undefined if the commit has happened, and otherwise with the error for the caller.
- *
- * @param name the name of the entity with its id
- */
-async function failureOf(
-  error: TroupeError,
-  name: string,
-  parts: RetryPorts & { readonly driver: CompleteDriver },
-): Promise<TroupeError | undefined> {
-  const { operationId } = error.details
-  if (typeof operationId !== 'string') return error
-  // Do not pass on an error of the lookup: it would say that the call had no effect.
-  const outcome = await retryOutages(parts, {}, (options) => parts.driver.outcome(operationId, options)).catch(() => {})
-  if (outcome === 'committed') return undefined
-  if (outcome !== 'not-committed') return error
-  return new TroupeError('NO_QUORUM', `${name} was not changed, because the commit failed: try again`, { cause: error })
 }

@@ -10,8 +10,8 @@ import type { RunParts } from './run.ts'
 import { STEP, STEP_LENGTH, shortText } from './steps.ts'
 
 /** The size up to which a reply is stored, and the size of all stored replies of an entity. */
-const REPLY_LIMIT_BYTES = 4096
-const REPLIES_LIMIT_BYTES = 8 * REPLY_LIMIT_BYTES
+export const REPLY_LIMIT_BYTES = 4096
+export const REPLIES_LIMIT_BYTES: number = 8 * REPLY_LIMIT_BYTES
 /**
  * How many calls an entity stores. Beyond that, the steps and the other calls each keep half as many, and the older ones
  * become one summary for each program.
@@ -73,17 +73,26 @@ function withCall(stored: readonly StoredCall[], call: StoredCall): readonly Sto
 
 /** Answers a call that the entity has, or may have, carried out already. Returns false for any other call. */
 export function answerAgain(request: Request, calls: readonly StoredCall[], parts: Parts, entity: string): boolean {
-  if (calls.length === 0) return false
-  const earlier = earlierCall(request, calls) ?? earlierStep(request, calls, parts, entity)
-  if (earlier === undefined && !calls.some((call) => isSummary(call) && covers(call, request))) return false
+  if (!mayHaveRun(request, calls)) return false
+  const earlier = calls.find((call) => isSameCall(call, request)) ?? earlierStep(request, calls, parts, entity)
   if (earlier !== undefined && earlier.reply.length > 0 && !isSummary(earlier)) request.answer(earlier.reply)
   else request.reject(lostReply(earlier === undefined ? 'may have been' : 'was'))
   return true
 }
 
-function earlierCall({ origin }: Request, calls: readonly StoredCall[]): StoredCall | undefined {
-  if (origin === undefined) return undefined
-  return calls.find((call) => call.number === origin.number && call.program === origin.program && !isSummary(call))
+/** Whether one of the stored calls is this one, or may stand for it. */
+export function mayHaveRun(request: Request, calls: readonly StoredCall[]): boolean {
+  return calls.some(
+    (call) => isSameCall(call, request) || isSameStep(call, request) || (isSummary(call) && covers(call, request)),
+  )
+}
+
+function isSameCall(call: StoredCall, { origin }: Request): boolean {
+  return call.number === origin?.number && call.program === origin.program && !isSummary(call)
+}
+
+function isSameStep({ program }: StoredCall, { step }: Request): boolean {
+  return step !== undefined && program.startsWith(step)
 }
 
 function earlierStep(
@@ -92,10 +101,9 @@ function earlierStep(
   parts: Parts,
   entity: string,
 ): StoredCall | undefined {
-  const { step, handler } = request
-  const earlier = step === undefined ? undefined : calls.find(({ program }) => program.startsWith(step))
+  const earlier = calls.find((call) => isSameStep(call, request))
   if (earlier === undefined || earlier.program.endsWith(inputHashOf(request, parts))) return earlier
-  const message = `a repeated run has called '${handler}' of entity '${entity}' with other arguments than before, and only the first call counts: let each run make the same calls in the same order`
+  const message = `a repeated run has called '${request.handler}' of entity '${entity}' with other arguments than before, and only the first call counts: let each run make the same calls in the same order`
   parts.log?.add({ level: 'warn', module: `entity:${entity}`, code: 'CALL_DIFFERS', message })
   return earlier
 }

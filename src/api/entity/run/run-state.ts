@@ -12,8 +12,7 @@ const NOTHING = new Uint8Array(0)
 
 /** The state that the entity had before the run. */
 export interface FormerState {
-  readonly name: string
-  readonly definition: EntityDefinition
+  readonly live: { readonly name: string; readonly definition: EntityDefinition }
   /** The state, encoded. For an entity that does not exist, this is its first state. */
   readonly encodedState: Uint8Array
   /** The state, read-only. */
@@ -52,12 +51,12 @@ export class RunState {
 
   constructor(former: FormerState, codec: ValueCodec) {
     this.#former = former
-    this.#codec = codec.for(former.definition)
+    this.#codec = codec.for(former.live.definition)
   }
 
   read(): unknown {
     if (this.#hasState) return this.#state
-    const keepsEvents = this.#former.definition.apply !== undefined
+    const keepsEvents = this.#former.live.definition.apply !== undefined
     this.#state = keepsEvents ? this.#former.view : this.#former.copyState(this.#given)
     this.#hasState = true
     if (this.#isGone) this.#keepRemains()
@@ -73,7 +72,7 @@ export class RunState {
   }
 
   apply(event: unknown): void {
-    const { name, apply } = this.#former.definition
+    const { name, apply } = this.#former.live.definition
     if (apply === undefined)
       throw invalidArgument(
         `entity '${name}' stores no events: define it with \`apply\`, or change \`self.state\` instead`,
@@ -97,7 +96,7 @@ export class RunState {
   revive(): void {
     if (!this.#isGone) return
     const state = this.#codec.decode(this.#former.firstState())
-    this.#state = this.#former.definition.apply === undefined ? state : this.#former.frozen(state)
+    this.#state = this.#former.live.definition.apply === undefined ? state : this.#former.frozen(state)
     this.#hasState = true
     this.#isGone = false
   }
@@ -108,7 +107,7 @@ export class RunState {
     const state = this.#state
     if (this.#remains !== undefined && !equalBytes(this.#comparable(this.#remains.state), this.#remains.bytes))
       throw invalidArgument(
-        `${this.#former.name} changed its state after \`self.destroy()\`: change it before, or assign a new \`self.state\` to begin anew`,
+        `${this.#former.live.name} changed its state after \`self.destroy()\`: change it before, or assign a new \`self.state\` to begin anew`,
       )
     if (this.#isGone) return { state: NOTHING, view: undefined }
     if (!this.#hasState) return undefined
@@ -118,12 +117,12 @@ export class RunState {
       return { state: bytes, view: { state, isTree: false } }
     }
     // If an entity keeps events, only `repair` changes its state without one.
-    const keepsEvents = this.#former.definition.apply !== undefined
+    const keepsEvents = this.#former.live.definition.apply !== undefined
     if (keepsEvents && !this.isDestroyed && !this.#isReplaced) return undefined
     const bytes = codec.encode(state)
     // If work that the handler left behind changes the state now, it throws, so no such change is lost or committed.
     const sealed = seal(state, this.#given)
-    const view = this.#former.definition.values === undefined ? sealed : undefined
+    const view = this.#former.live.definition.values === undefined ? sealed : undefined
     return !this.isDestroyed && equalBytes(bytes, this.#former.encodedState) ? undefined : { state: bytes, view }
   }
 

@@ -34,6 +34,8 @@ export interface RunParts
   readonly contexts: AsyncContexts
   readonly engineClock: EngineClock
   readonly random: Random
+  /** For each handler that has returned in this program: whether it has never returned a promise or called an entity. */
+  readonly plainHandlers: Map<string, boolean>
   /** Returns the first time of a cron expression that is later than `after`; undefined if it has none. */
   readonly nextTime: (
     cron: { readonly cron: string; readonly timeZone: string },
@@ -57,9 +59,16 @@ export interface AwaitedCall {
 
 /** The state and timers that the entity had before the run. */
 export interface Before extends FormerState {
-  readonly id: string
+  readonly live: LiveEntity
   readonly timers: ReadonlyMap<string, StoredTimer>
   readonly exists: boolean
+}
+
+/** An entity in the program that runs it. */
+export interface LiveEntity {
+  readonly id: string
+  readonly name: string
+  readonly definition: EntityDefinition
   /** Whether this program still runs the entity. */
   readonly isHeld: boolean
   /** Runs code of the application in the async context of the request. */
@@ -91,9 +100,9 @@ export class EntityRun implements EntitySelf<unknown> {
 
   constructor(parts: RunParts, before: Before, request: Request) {
     this.#parts = parts
-    this.definition = before.definition
+    this.definition = before.live.definition
     this.#before = before
-    this.id = before.id
+    this.id = before.live.id
     this.timersAfter = before.timers
     this.request = request
     this.#state = new RunState(before, parts.codec)
@@ -106,7 +115,7 @@ export class EntityRun implements EntitySelf<unknown> {
 
   /** The entities that wait for this run, with its own entity as the last one. An ended run waits for nothing. */
   get callers(): readonly string[] {
-    return this.#isOver ? [] : [...this.request.callers, this.#before.name]
+    return this.#isOver ? [] : [...this.request.callers, this.#before.live.name]
   }
 
   /** The handler that was called; `''` for a timer. */
@@ -145,7 +154,7 @@ export class EntityRun implements EntitySelf<unknown> {
 
   /** Whether another program may repeat this run, because this one has lost the entity before the commit. */
   get isLost(): boolean {
-    return !this.#before.isHeld && this.steps?.isSettled !== true
+    return !this.#before.live.isHeld && this.steps?.isSettled !== true
   }
 
   get exists(): boolean {
@@ -179,7 +188,7 @@ export class EntityRun implements EntitySelf<unknown> {
 
   /** Returns the steps of this run, because it makes one. The hook of a timer has other steps than its handler. */
   stepping(): Steps {
-    this.steps ??= new Steps(`${this.#before.name}\0${this.#identity}\0${this.request.due?.isSkipped === true}`)
+    this.steps ??= new Steps(`${this.#before.live.name}\0${this.#identity}\0${this.request.due?.isSkipped === true}`)
     return this.steps
   }
 
@@ -280,7 +289,7 @@ export class EntityRun implements EntitySelf<unknown> {
     this.#reason = reason ?? new Error('the caller has given up')
     const abort = this.#abort
     // The listeners are code of the handler, but the present context may be that of any caller.
-    if (abort !== undefined) this.#before.enter(this.request, () => abort.abort(this.#reason))
+    if (abort !== undefined) this.#before.live.enter(this.request, () => abort.abort(this.#reason))
     this.onAbort?.(this.#reason)
   }
 
@@ -368,7 +377,7 @@ export class EntityRun implements EntitySelf<unknown> {
     if (!this.#isOver) return
     throw new TroupeError(
       'CLOSED',
-      `${this.#before.name}: \`self.${use}\` was used after the handler had returned: await all work in the handler, or call the entity again`,
+      `${this.#before.live.name}: \`self.${use}\` was used after the handler had returned: await all work in the handler, or call the entity again`,
     )
   }
 }
