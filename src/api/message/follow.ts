@@ -33,8 +33,8 @@ export interface Follower {
   open(): void
   /** Tells the client that it lacks earlier events, and gets all later ones. */
   reset(reason: ResetReason, id: string): void
-  /** Resolves when the client accepts more. `shown` returns the data of the default event. */
-  send(item: unknown, id: string | undefined, shown: () => unknown): Promise<void>
+  /** Returns a promise if the client accepts no more until then. `shown` returns the data of the default event. */
+  send(item: object, id: string | undefined, shown: () => unknown): Promise<void> | undefined
 }
 
 export async function followTopic(topic: FollowedTopic, client: Follower, { from }: FollowOptions): Promise<void> {

@@ -2,19 +2,19 @@
 
 import { PARTS } from '../../api/data/map/map-handle.ts'
 import { type Follower, followMap, followTopic, type ResetReason } from '../../api/message/follow.ts'
-import { badArgument } from '../../base/argument.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { eventText } from '../../base/event-stream.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
-import { bigintText } from '../../base/value/bigint-text.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import { orAborted } from '../../call/pause.ts'
-import { streamIds, withIds } from '../../platform/system/stream-ids.ts'
+import { followWithIds, streamIds } from '../../platform/system/stream-ids.ts'
 import { warnerOf } from '../warn.ts'
-import { type EventOptions, type Followable, isTopic, type ServerEvent, timesOf } from './options.ts'
+import { type EventMaker, eventMaker, type Made } from './event-text.ts'
+import { type EventOptions, type Followable, isTopic, timesOf } from './options.ts'
 
 /** A client that accepts no data for this long is disconnected. */
 const STALL_MS: Millis = 60_000
+const WRITE_CHARACTERS = 32 * 1024
 const warn = warnerOf('troupe/sse')
 
 /** The part of a writable stream that HTTP/1 and HTTP/2 responses share. */
@@ -44,6 +44,9 @@ export class EventStream implements Follower {
   readonly #options: EventOptions
   readonly #over: JoinedSignal
   readonly #report: (error: unknown) => void
+  readonly #make: EventMaker
+  /** The events that wait for the next write. */
+  #unwritten = ''
   /** Set once the response has begun. */
   #heartbeat: NodeJS.Timeout | undefined
   /** Set while the buffer of the connection is full. */
@@ -58,6 +61,7 @@ export class EventStream implements Follower {
     this.#over = new JoinedSignal([connection.signal, options.signal])
     this.lastId = connection.lastId
     this.signal = this.#over.signal
+    this.#make = eventMaker(options.toEvent, this.signal)
     connection.body.once('close', () => this.#over.abort(undefined))
   }
 
@@ -67,12 +71,17 @@ export class EventStream implements Follower {
     const late = setTimeout(() => this.open(), DEFAULT_TIMEOUT_MS).unref()
     try {
       const stream = [Reflect.get(source, 'name'), this.#options.prefix, this.#options.range, this.#connection.address]
-      const client = withIds(this, await streamIds(Reflect.get(source, PARTS)?.(source), stream, this.signal))
-      await (isTopic(source) ? followTopic(source, client, this.#options) : followMap(source, client, this.#options))
+      const ids = await streamIds(Reflect.get(source, PARTS)?.(source), stream, this.signal)
+      const follow = (to: Follower): Promise<void> =>
+        isTopic(source) ? followTopic(source, to, this.#options) : followMap(source, to, this.#options)
+      await followWithIds({ handle: source, keys: [this.#options.prefix, this.#options.range], follow }, this, ids)
     } catch (error) {
       if (this.signal.aborted || isTroupeError(error, 'CLOSED')) return this.#end()
       // A browser never connects again after a status other than 200. So an outage gets an empty stream.
-      if (this.#heartbeat === undefined && !(isTroupeError(error) && error.retryable)) throw error
+      if (this.#heartbeat === undefined && !(isTroupeError(error) && error.retryable)) {
+        this.#over.abort(undefined)
+        throw error
+      }
       this.#end()
       return this.#report(error)
     } finally {
@@ -96,19 +105,25 @@ export class EventStream implements Follower {
     this.#write(eventText({ id, event: 'reset', data: JSON.stringify({ reason }) }))
   }
 
-  async send(item: never, id: string | undefined, shown: () => unknown): Promise<void> {
-    const { toEvent } = this.#options
+  send(item: object, id: string | undefined, shown: () => unknown): Promise<void> | undefined {
     this.open()
-    try {
-      const event = toEvent === undefined ? { data: jsonOf(shown()) } : await toEvent(item)
-      if (event !== undefined) this.#write(textOf(event, id))
-      this.#unsentId = event === undefined ? id : undefined
-    } catch (error) {
-      // Ending the stream would bring the client back to the same item for ever.
-      this.#report(error)
+    const made = this.#make(item, shown)
+    return made instanceof Promise ? made.then((late) => this.#add(late, id)) : this.#add(made, id)
+  }
+
+  /** Adds an event to the text that one write sends, once no further event is at hand. */
+  #add(made: Made, id: string | undefined): Promise<void> | undefined {
+    // Ending the stream would bring the client back to the same item for ever.
+    if (typeof made !== 'string') this.#report(made.error)
+    else if (made === '') this.#unsentId = id
+    else {
+      if (this.#unwritten === '') queueMicrotask(() => this.#write(''))
+      this.#unwritten += id === undefined ? made : `id: ${id}\n${made}`
+      this.#unsentId = undefined
+      if (this.#unwritten.length >= WRITE_CHARACTERS) this.#write('')
     }
-    if (this.#drained !== undefined) await orAborted(this.#drained, this.signal)
     this.signal.throwIfAborted()
+    return this.#drained && orAborted(this.#drained, this.signal)
   }
 
   #beat(): void {
@@ -117,9 +132,11 @@ export class EventStream implements Follower {
     this.#unsentId = undefined
   }
 
-  #write(text: string): void {
+  #write(more: string): void {
     const { body } = this.#connection
-    if (this.signal.aborted || body.writableEnded || body.write(text)) return
+    const text = this.#unwritten + more
+    this.#unwritten = ''
+    if (text === '' || this.signal.aborted || body.writableEnded || body.write(text)) return
     this.#drained ??= new Promise((resolve) => {
       const stall = setTimeout(() => body.destroy(), STALL_MS).unref()
       body.once('drain', () => {
@@ -132,29 +149,11 @@ export class EventStream implements Follower {
 
   #end(): void {
     this.open()
+    this.#write('')
     clearInterval(this.#heartbeat)
     this.#over.abort(undefined)
     // A client that reads nothing would keep its server from closing.
     if (this.#drained === undefined) this.#connection.body.end()
     else this.#connection.body.destroy()
   }
-}
-
-function textOf(made: ServerEvent, id: string | undefined): string {
-  if (typeof made !== 'object' || made === null || !('data' in made)) {
-    throw badArgument('the result of `toEvent`', 'an object with `data`, or undefined', made)
-  }
-  const { event, data } = made
-  if (event !== undefined && (typeof event !== 'string' || /[\r\n]|^reset$/.test(event))) {
-    throw badArgument('event', "a string without line breaks, other than 'reset'", event)
-  }
-  return eventText({ id, event, data: typeof data === 'string' ? data : jsonOf(data) })
-}
-
-/** Also writes the values that Troupe stores and `JSON.stringify` refuses or empties. */
-function jsonOf(value: unknown): string {
-  return JSON.stringify(value ?? null, (_, part: unknown) => {
-    if (typeof part === 'bigint') return bigintText(part)
-    return part instanceof Map || part instanceof Set || part instanceof Uint8Array ? [...part] : part
-  })
 }

@@ -31,6 +31,7 @@ import { checkWhole, isLeftOut } from '../../../contract/model/eventual/page.ts'
 import { CALL_OPTIONS, type Checked, callOf, NO_OPTIONS } from '../call.ts'
 import { type CrdtTarget, newestFirst, OtherType, pointerOf } from '../crdt/crdt.ts'
 import { checkKey, checkValue, rangeOf } from '../key.ts'
+import { READING, type Reading } from '../reading.ts'
 import { unreadable, validate, whenValid } from '../schema.ts'
 import { orderlyEnd } from '../stream.ts'
 import { changesOf, contextOf, readContext, readToken, tokenOf, WriteTokens } from './change-text.ts'
@@ -96,6 +97,9 @@ interface Found extends EventualResult {
 /** The common calls. Each kind of map makes its own `Content` of a key's items, and `Read` is the result of `get`. */
 abstract class Handle<Value, Input, Content extends object, Read> {
   static {
+    Reflect.set(Handle.prototype, READING, (self: Handle<unknown, unknown, object, unknown>): Reading => {
+      return { parts: self.#parts, name: `eventual map ${self.name}`, rules: self.definition }
+    })
     publicCalls(Handle.prototype, {
       log: (self) => self.#parts.log,
       except: ['read', 'write', 'writeMany', 'valueOf', 'bytesOf', 'otherType'],

@@ -36,6 +36,7 @@ import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import { CALL_OPTIONS, checkedCall, NO_OPTIONS, plainFence } from '../call.ts'
 import { checkKeyOf, checkValue, rangeOf } from '../key.ts'
+import { READING, type Reading } from '../reading.ts'
 import { type StandardSchema, unreadable, validate, whenValid } from '../schema.ts'
 import { orderlyEnd } from '../stream.ts'
 import { type CallEnd, endOfCall, isPromise, within } from '../waiting.ts'
@@ -124,6 +125,9 @@ export interface HandleParts extends TimePorts {
 export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   static {
     Reflect.set(MapHandle.prototype, PARTS, (self: MapHandle<unknown, unknown>) => self.#parts)
+    Reflect.set(MapHandle.prototype, READING, (self: MapHandle<unknown, unknown>): Reading => {
+      return { parts: self.#parts, name: `map ${self.name}`, rules: self.#schema }
+    })
     publicCalls(MapHandle.prototype, {
       log: (self) => self.#parts.log,
       except: ['get', 'set', 'delete', 'increment', 'remember'],

@@ -32,6 +32,7 @@ import { CALL_OPTIONS, checkedCall, checkFence, checkSignal, fencedCallOf, NO_OP
 import { checkDate } from '../../data/date.ts'
 import { checkBound } from '../../data/key.ts'
 import { PARTS } from '../../data/map/map-handle.ts'
+import { READING, type Reading } from '../../data/reading.ts'
 import { unreadable } from '../../data/schema.ts'
 import { orderlyEnd } from '../../data/stream.ts'
 import { afterwards, endOfCall, within } from '../../data/waiting.ts'
@@ -77,6 +78,9 @@ const SUBSCRIBE_OPTIONS: ReadonlySet<string> = new Set([
 export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
   static {
     Reflect.set(TopicHandle.prototype, PARTS, (self: TopicHandle<unknown, unknown>) => self.#parts)
+    Reflect.set(TopicHandle.prototype, READING, (self: TopicHandle<unknown, unknown>): Reading => {
+      return { parts: self.#parts, name: `topic ${self.name}`, rules: self.#definition.schema }
+    })
     publicCalls(TopicHandle.prototype, {
       log: (self) => self.#parts.log,
       except: ['publish'],

@@ -57,6 +57,7 @@ export const HISTORY_ROUTES: Routes = {
       // The topic, unlike `queue.events`, tells a position before the first event.
       const topic = services.troupe.topic(definitionOf(eventsTopicOf(queue.name)))
       return resumed(services, call, {
+        handle: topic,
         stream: [topic.name],
         follow: (client) => followTopic(topic, client, { from: call.query.from }),
         show: eventItem,

@@ -127,7 +127,12 @@ export const MAP_ROUTES: Routes = {
       if (!resume && call.header('last-event-id') === undefined)
         return changes(perform({ signal: call.lasting }), payloads)
       const stream = [map.name, prefix]
-      return resumed(services, call, { stream, follow: (to) => followMap(map, to, { prefix }), show: changeItem })
+      return resumed(services, call, {
+        handle: map,
+        stream,
+        follow: (to) => followMap(map, to, { prefix }),
+        show: changeItem,
+      })
     },
   }),
 }

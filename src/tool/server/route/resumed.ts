@@ -6,7 +6,7 @@ import { storageOf } from '../../../api/runtime/open-troupe.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { Feed } from '../../../call/feed.ts'
 import { orAborted } from '../../../call/pause.ts'
-import { streamIds, withIds } from '../../../platform/system/stream-ids.ts'
+import { followWithIds, streamIds } from '../../../platform/system/stream-ids.ts'
 import { choice, type Field } from '../../operation/field.ts'
 import { PlacedEvent } from '../http/stream.ts'
 import type { Services } from '../service/services.ts'
@@ -19,6 +19,8 @@ export const FROM: Field<'latest' | 'earliest'> = choice(
 )
 
 interface Source<Item> {
+  /** The handle of the topic or the map. */
+  readonly handle: object
   /** Tells this stream from all others. */
   readonly stream: readonly string[]
   readonly follow: (client: Follower) => Promise<void>
@@ -30,7 +32,7 @@ interface Source<Item> {
 export async function resumed<Item>(
   { ports, troupe }: Services,
   { query, header, options, lasting }: Omit<Call<{ readonly payloads: boolean }>, 'undo'>,
-  { stream, follow, show }: Source<Item>,
+  { handle, stream, follow, show }: Source<Item>,
 ): Promise<AsyncIterable<PlacedEvent>> {
   const waiting: PlacedEvent[] = []
   let taken = (): void => {}
@@ -71,7 +73,9 @@ export async function resumed<Item>(
         return orAborted(room, lasting)
       },
     }
-    const followed = streamIds(storageOf(troupe), stream, lasting).then((ids) => follow(withIds(client, ids)))
+    const followed = streamIds(storageOf(troupe), stream, lasting).then((ids) =>
+      followWithIds({ handle, keys: stream, follow }, client, ids),
+    )
     followed.then(
       () => {
         open()

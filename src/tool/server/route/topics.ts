@@ -54,6 +54,7 @@ export const TOPIC_ROUTES: Routes = {
     answer: async (services, call) => {
       const topic = await existingTopic(services.troupe, call.query.topic, call.options)
       return resumed(services, call, {
+        handle: topic,
         stream: [topic.name],
         follow: (client) => followTopic(topic, client, { from: call.query.from }),
         show: (record: TopicRecord<unknown>, payloads) => recordItem(record, payloads, undefined),
