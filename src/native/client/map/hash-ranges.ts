@@ -20,16 +20,15 @@ export async function* scanSlots(
 ): Pages {
   for (const bound of [range.from, range.until]) checkBound(map, bound)
   await ranged.whenReady(options)
-  if (options.limit <= 0) return
-  const read: PageReader = async (rest) => {
-    const page = await ranged.page(map, rest, options, PAGE_BYTES)
-    const entries = (page?.entries ?? []).map(({ key, value, revision, ttl }) => ({
+  const read: PageReader = async (rest, limit) => {
+    const page = await ranged.page(map, rest, { ...options, limit }, PAGE_BYTES)
+    const entries = page.entries.map(({ key, value, revision, ttl }) => ({
       key: key.slice(SLOT_BYTES),
       revision,
       value,
       ttl,
     }))
-    return { entries, rest: page?.rest, missing: page?.missing }
+    return { ...page, entries }
   }
   yield* mergePages(
     Array.from({ length: SLOTS }, (_, slot) => ({ range: rangeInSlot(slot, range), read })),

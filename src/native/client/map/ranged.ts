@@ -16,10 +16,11 @@ import { PAUSES } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
 import { clearRanges } from './clear.ts'
-import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type Pages, type RangePage, readPage } from './scan.ts'
+import { mergePages, missingOf, PAGE_BYTES, type Pages, type RangePage, readPage } from './scan.ts'
 
 /** How long a watch that begins waits for the revision of a shard whose keys it does not watch. */
 const REVISION_MS: Millis = 1000
+const NO_PAGE: RangePage = { entries: [], rest: undefined }
 
 export class RangedMaps {
   readonly #router: Router
@@ -55,21 +56,7 @@ export class RangedMaps {
   /** Yields the keys of a range, shard by shard. It asks only the shards that have keys of the range. */
   async *scan(map: string, range: KeyRange, options: ScanOptions): Pages {
     await this.whenReady(options)
-    let rest: KeyRange | undefined = range
-    let following = this.page(map, rest, options)
-    for (let left = options.limit; left > 0 && rest !== undefined;) {
-      const page: RangePage | undefined = await following
-      if (page === undefined) return
-      if (page.missing !== undefined) options.onMissing?.(page.missing)
-      rest = page.rest
-      // Read the next page while the consumer takes this one.
-      if (rest !== undefined && left > page.entries.length) {
-        following = this.page(map, rest, { ...options, limit: left - page.entries.length })
-        following.catch(() => {})
-      }
-      if (page.entries.length > 0) yield page.entries.slice(0, left)
-      left -= page.entries.length
-    }
+    yield* mergePages([{ range, read: (rest, limit) => this.page(map, rest, { ...options, limit }) }], options)
   }
 
   /** Deletes all keys of a map, and resolves with their number. Each shard is cleared once, so later writes stay. */
@@ -97,25 +84,18 @@ export class RangedMaps {
     return (await readPage(this.#router, shard, query, options)).revision
   }
 
-  /**
-   * Reads the next entries of a range from the first of its shards, which may have none; undefined for an empty range.
-   */
-  async page(
-    map: string,
-    range: KeyRange,
-    options: ScanOptions,
-    byteLimit: number = PAGE_BYTES,
-  ): Promise<RangePage | undefined> {
+  /** Reads the next entries of a range from the first of its shards, which may have none. */
+  async page(map: string, range: KeyRange, options: ScanOptions, byteLimit: number = PAGE_BYTES): Promise<RangePage> {
     const { reverse } = options
-    if (range.until !== '' && compareKeys(range.from, range.until) >= 0) return undefined
+    if (range.until !== '' && compareKeys(range.from, range.until) >= 0) return NO_PAGE
     /** The page that is being read, for the case that its shard does not answer. */
     let asked: { readonly shard: number; readonly rest: KeyRange | undefined } | undefined
-    const read = async (): Promise<RangePage | undefined> => {
+    const read = async (): Promise<RangePage> => {
       const parts = partsOf(this.#router.routes.ranges, { map, ...range })
       const part = parts.at(reverse ? -1 : 0)
-      if (part === undefined) return undefined
+      if (part === undefined) return NO_PAGE
       const bounds = boundsOf(map, part)
-      const query = { map, ...bounds, reverse, limit: Math.min(PAGE_ENTRIES, options.limit), byteLimit }
+      const query = { map, ...bounds, reverse, limit: options.limit, byteLimit }
       const whole = parts.length > 1 ? range : undefined
       asked = { shard: part.shard, rest: restOf(undefined, query, whole) }
       const { entries, next } = await readPage(this.#router, part.shard, query, options)

@@ -16,7 +16,11 @@ import type { Router } from '../route/router.ts'
 import { whenFilled } from './filling.ts'
 import { localAnswer, maxAgeOf } from './record.ts'
 
-export const PAGE_ENTRIES = 1000
+const PAGE_ENTRIES = 1000
+/** The first pages of a scan without a low limit have this many entries together, and each at most a quarter of them. */
+const FIRST_ENTRIES = 512
+/** How many times as large as the one before a page is. */
+const GROWTH = 8
 export const PAGE_BYTES: number = 256 * 1024
 
 export interface RangePage {
@@ -35,7 +39,12 @@ export function missingOf(shard: number, error: unknown, { onMissing, signal }: 
 }
 
 /** Reads the first entries of a range, which may be none. */
-export type PageReader = (range: KeyRange) => Promise<RangePage>
+export type PageReader = (range: KeyRange, limit: number) => Promise<RangePage>
+
+interface Source {
+  readonly range: KeyRange
+  readonly read: PageReader
+}
 
 /** Reads a page. The value of the operation is the encoded query. */
 const PAGE: Verb<Page> = {
@@ -86,11 +95,9 @@ export function readPage(router: Router, shard: number, query: ScanQuery, option
 export async function* scan(router: Router, map: string, range: KeyRange, options: ScanOptions): Pages {
   const shards = await router.whenReady(options)
   const { reverse } = options
-  const limit = Math.min(PAGE_ENTRIES, options.limit)
-  if (limit <= 0) return
   const readerOf =
     (shard: number): PageReader =>
-    async (asked) => {
+    async (asked, limit) => {
       const query = { map, ...asked, reverse, limit, byteLimit: PAGE_BYTES }
       try {
         const { entries, next } = await whenFilled(router, options, (call) => readPage(router, shard, query, call))
@@ -106,12 +113,11 @@ export async function* scan(router: Router, map: string, range: KeyRange, option
   )
 }
 
-/** Asks all sources for their first page at once, and for each next page when the previous one is begun. */
-export async function* mergePages(
-  sources: readonly { readonly range: KeyRange; readonly read: PageReader }[],
-  options: ScanOptions,
-): Pages {
-  const streams = sources.map(({ range, read }) => new PageStream(range, read, options.onMissing))
+/** Asks all sources for their first page at once. Pages begin small, so that a scan that is left early has read little. */
+export async function* mergePages(sources: readonly Source[], options: ScanOptions): Pages {
+  if (options.limit <= 0) return
+  const size = options.limit <= PAGE_ENTRIES ? options.limit : Math.ceil(FIRST_ENTRIES / Math.max(4, sources.length))
+  const streams = sources.map(({ range, read }) => new PageStream({ range, read, size }, options))
   const queue: PageStream[] = []
   for (const stream of streams) if (await stream.nextPage()) insert(queue, stream, options.reverse)
   let merged: PageEntry[] = []
@@ -120,9 +126,10 @@ export async function* mergePages(
     if (first?.head === undefined) return
     merged.push(first.head)
     const hasMore = left > 1 && first.advance()
-    if (!hasMore || merged.length === PAGE_ENTRIES) {
+    if (!hasMore || first.isDue || merged.length === PAGE_ENTRIES) {
       yield merged
       merged = []
+      if (first.isDue && left > 1) first.fetch()
     }
     if (hasMore || (left > 1 && (await first.nextPage()))) insert(queue, first, options.reverse)
   }
@@ -133,15 +140,30 @@ class PageStream {
   /** The next entry of the source; undefined before the first `nextPage` and at the end. */
   head: PageEntry | undefined
   readonly #read: PageReader
-  readonly #onMissing: ScanOptions['onMissing']
+  readonly #options: ScanOptions
   #page: readonly PageEntry[] = []
   #at = 0
+  #pages = 0
+  /** The keys that no page was asked for yet; undefined if none are needed. */
+  #rest: KeyRange | undefined
+  /** The limit of the next page. */
+  #size: number
+  /** How many entries the reader may still need. */
+  #left: number
   #following: Promise<RangePage> | undefined
 
-  constructor(range: KeyRange, read: PageReader, onMissing: ScanOptions['onMissing']) {
-    this.#onMissing = onMissing
+  constructor({ range, read, size }: Source & { readonly size: number }, options: ScanOptions) {
+    this.#options = options
     this.#read = read
-    this.#fetch(range)
+    this.#rest = range
+    this.#size = size
+    this.#left = options.limit
+    this.fetch()
+  }
+
+  /** Whether it is time to ask for the next page: a quarter into this one, so that all sources are asked side by side. */
+  get isDue(): boolean {
+    return this.#rest !== undefined && 4 * (this.#at - 1) >= this.#page.length
   }
 
   /** Moves `head` to the next entry of the page. Returns false at the end of the page. */
@@ -153,20 +175,27 @@ class PageStream {
 
   /** Moves `head` to the first entry of the next page. Resolves with false at the end of the range. */
   async nextPage(): Promise<boolean> {
-    while (this.#following !== undefined) {
+    for (this.fetch(); this.#following !== undefined; this.fetch()) {
       const { entries, rest, missing } = await this.#following
       this.#following = undefined
-      if (missing !== undefined) this.#onMissing?.(missing)
+      if (missing !== undefined) this.#options.onMissing?.(missing)
       this.#page = entries
       this.#at = 0
-      if (rest !== undefined) this.#fetch(rest)
+      this.#left -= entries.length
+      this.#rest = this.#left > 0 ? rest : undefined
+      // A reader that has come this far will probably go on.
+      if (++this.#pages > 2) this.fetch()
       if (this.advance()) return true
     }
     return false
   }
 
-  #fetch(range: KeyRange): void {
-    this.#following = this.#read(range)
+  /** Asks for the next page, unless that has happened. */
+  fetch(): void {
+    if (this.#rest === undefined) return
+    this.#following = this.#read(this.#rest, Math.min(this.#size, this.#left))
+    this.#rest = undefined
+    this.#size = Math.min(PAGE_ENTRIES, GROWTH * this.#size)
     // Ignore the error here: the reader gets it with the next page. Nobody needs it if the reader has left the scan.
     this.#following.catch(() => {})
   }
