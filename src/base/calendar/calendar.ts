@@ -5,7 +5,7 @@
 
 import { badArgument, checkChoice, invalidArgument } from '../argument.ts'
 import type { TroupeError } from '../error.ts'
-import { civilOf, dayOf } from './civil.ts'
+import { dateAt, parseTime } from './date.ts'
 
 export interface CalendarParts {
   /** The interval, such as `month` or `2 weeks`. */
@@ -31,7 +31,7 @@ export interface Calendar {
 const TEXT = /^every (.+?)(?: on (.+?))? at ([\d:, ]+?)(?: from (\S+))?$/
 const EVERY = /^(?:(\d{1,4}) )?(day|week|month)s?$/
 const TIME = /^([01]\d|2[0-3]):([0-5]\d)$/
-const DATE = /^(\d{4})-(\d\d)-(\d\d)$/
+const DATE = /^(19[7-9]\d|2[01]\d\d)-\d\d-\d\d$/
 const WEEKDAYS: readonly string[] = ['monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday', 'sunday']
 const ORDINALS: readonly string[] = ['first', 'second', 'third', 'fourth', 'last']
 const LAST_DAY = 'last day'
@@ -39,7 +39,7 @@ const MOST_STEPS = 1000
 const MOST_TIMES = 48
 /** The last day of every calendar, in days since 1970: later times in microseconds exceed the safe integers. */
 const END = 104_249
-const END_YEAR = 2200
+const DAY_MS = 86_400_000
 
 export function neverFires(cron: string): TroupeError {
   const remedy = 'no year has such a day; L is the last day of a month, as in 0 18 L * *'
@@ -120,12 +120,8 @@ function minutesOf(at: readonly string[]): readonly number[] {
 }
 
 function dateOf(text: string): number {
-  const [, year, month, dayOfMonth] = (DATE.exec(text) ?? []).map(Number)
-  if (year !== undefined && month !== undefined && dayOfMonth !== undefined && year >= 1970 && year < END_YEAR) {
-    const day = dayOf(year, month, dayOfMonth)
-    const date = civilOf(day)
-    if (date.month === month && date.dayOfMonth === dayOfMonth) return day
-  }
+  const time = DATE.test(text) ? parseTime(text) : undefined
+  if (time !== undefined) return time / DAY_MS
   throw badArgument('from', "a date from 1970 to 2199, such as '2026-12-25'", text)
 }
 
@@ -145,13 +141,13 @@ export function* daysOf({ unit, step, on, from = 0 }: Calendar, since: number): 
 function periodOf(unit: Unit, day: number): number {
   if (unit === 'day') return day
   if (unit === 'week') return Math.floor((day + 3) / 7)
-  const { year, month } = civilOf(day)
-  return (year - 1970) * 12 + month - 1
+  const date = dateAt(day * DAY_MS)
+  return (date.getUTCFullYear() - 1970) * 12 + date.getUTCMonth()
 }
 
 function startOf(unit: Unit, period: number): number {
   if (unit === 'day') return period
-  return unit === 'week' ? period * 7 - 3 : dayOf(1970 + Math.floor(period / 12), (period % 12) + 1, 1)
+  return unit === 'week' ? period * 7 - 3 : dateAt(0).setUTCMonth(period) / DAY_MS
 }
 
 /** The day that has this name, such as `friday`, in a week or month; -1 in a month without it. */

@@ -3,7 +3,7 @@ import { badArgument, nearestName } from '../argument.ts'
 import { messageOf } from '../error.ts'
 import { KEY_LIMIT_BYTES } from '../limit.ts'
 import { type Calendar, daysOf, isCalendar, neverFires, readCalendar } from './calendar.ts'
-import { civilOf } from './civil.ts'
+import { dateAt } from './date.ts'
 import { ZoneClocks } from './zone-clocks.ts'
 
 const SECOND_MICROS = 1_000_000
@@ -191,15 +191,5 @@ function clocksOf(timeZone: string): ZoneClocks {
 
 /** A time in microseconds as ISO 8601 text in UTC, rounded down to the second. */
 function isoText(micros: number): string {
-  const seconds = Math.floor(micros / SECOND_MICROS)
-  const days = Math.floor(seconds / DAY_SECONDS)
-  const ofDay = seconds - days * DAY_SECONDS
-  const { year, month, dayOfMonth } = civilOf(days)
-  const date = `${String(year).padStart(4, '0')}-${twoDigits(month)}-${twoDigits(dayOfMonth)}`
-  const hour = Math.floor(ofDay / 3600)
-  return `${date}T${twoDigits(hour)}:${twoDigits(Math.floor(ofDay / 60) % 60)}:${twoDigits(ofDay % 60)}Z`
-}
-
-function twoDigits(number: number): string {
-  return String(number).padStart(2, '0')
+  return dateAt(Math.floor(micros / SECOND_MICROS) * 1000).toISOString()
 }

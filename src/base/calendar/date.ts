@@ -8,6 +8,9 @@ import type { WallMillis } from '../time.ts'
 
 export interface DateValue {
   getTime(): number
+  getUTCFullYear(): number
+  getUTCMonth(): number
+  setUTCMonth(month: number): WallMillis
   toISOString(): string
 }
 

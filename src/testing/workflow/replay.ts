@@ -16,7 +16,6 @@ import { LargeValues } from '../../api/workflow/large/values.ts'
 import { Replay } from '../../api/workflow/replay/replay.ts'
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { required } from '../../base/assert.ts'
-import { fromBase64, toBase64 } from '../../base/binary/base64.ts'
 import { ByteWriter } from '../../base/binary/bytes.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
 import { checkWorkflows } from './definitions.ts'
@@ -66,7 +65,7 @@ export async function save(
     for (const record of records)
       writeRow(writer, rowOf(await large.inlined({ run: id, nonce: head.nonce }, record, {})))
     const bytes = encodeHead({ ...head, pages: 0, tail: writer.take(0) }, new ByteWriter(1024))
-    lines.push(JSON.stringify({ workflow, id, state: head.state, history: toBase64(bytes) }))
+    lines.push(JSON.stringify({ workflow, id, state: head.state, history: bytes.toBase64() }))
   }
   return [FIRST_LINE, ...lines, LAST_LINE, ''].join('\n')
 }
@@ -171,7 +170,7 @@ function savedRuns(text: string): NamedRun[] {
   return lines.map((line, at) => {
     try {
       const { workflow, id, history } = JSON.parse(line) as Record<'workflow' | 'id' | 'history', string>
-      const head = decodeHead(fromBase64(history))
+      const head = decodeHead(Uint8Array.fromBase64(history))
       return { workflow, id, head, records: readRecords(head.tail) }
     } catch (error) {
       throw invalidArgument(

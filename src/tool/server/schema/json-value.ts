@@ -1,7 +1,6 @@
 /** Writes any value of an application as JSON, and reads it back unchanged. `JsonValue` describes the forms. */
 
 import { badArgument, invalidArgument } from '../../../base/argument.ts'
-import { fromBase64, toBase64 } from '../../../base/binary/base64.ts'
 import { type DateValue, dateAt, parseTime } from '../../../base/calendar/date.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import { BODY_PARTS_LIMIT, STORED_LIMIT_DEPTH, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
@@ -166,7 +165,7 @@ function inside(place: Place, container: object): Place {
 
 /** Writes an object that is neither an array nor plain in its form with `$`; returns undefined for a plain one. */
 function formOf(value: object, inner: (part: unknown) => JsonValue): JsonValue | undefined {
-  if (value instanceof Uint8Array) return { $bytes: toBase64(value) }
+  if (value instanceof Uint8Array) return { $bytes: value.toBase64() }
   if (value instanceof Map) return { $map: Array.from(value, ([key, part]) => [inner(key), inner(part)]) }
   if (value instanceof Set) return { $set: Array.from(value, inner) }
   if (value instanceof RegExp) return { $regexp: [value.source, value.flags] }
@@ -183,7 +182,7 @@ function formOf(value: object, inner: (part: unknown) => JsonValue): JsonValue |
     return { $date: Number.isNaN(date.getTime()) ? 'invalid' : date.toISOString() }
   }
   return type === 'ArrayBuffer' || type in BUFFERS
-    ? { $buffer: [type, toBase64(bytesOf(value as ArrayBuffer | ArrayBufferView))] }
+    ? { $buffer: [type, bytesOf(value as ArrayBuffer | ArrayBufferView).toBase64()] }
     : undefined
 }
 
@@ -327,7 +326,7 @@ function bytesOf(buffer: ArrayBuffer | ArrayBufferView): Uint8Array {
 
 function readBase64(form: string, json: JsonValue): Uint8Array {
   try {
-    if (typeof json === 'string') return fromBase64(json)
+    if (typeof json === 'string') return Uint8Array.fromBase64(json)
   } catch {
     // Ignore the error, because the value is refused below.
   }
