@@ -1,5 +1,6 @@
 /** Keeps why workers get no messages, for `troupe.health`. */
 
+import { setNewest } from '../../base/collection/set-newest.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 
 /** The most queues whose problem is kept. */
@@ -20,9 +21,7 @@ export class WorkerProblems {
   }
 
   note(queue: string, reason: string, until?: Millis): void {
-    this.#byQueue.delete(queue)
-    const [oldest = queue] = this.#byQueue.set(queue, { reason, until }).keys()
-    if (this.#byQueue.size > MOST_QUEUES) this.#byQueue.delete(oldest)
+    setNewest(this.#byQueue, queue, { reason, until }, MOST_QUEUES)
   }
 
   clear(queue: string): void {

@@ -3,6 +3,7 @@
  * its shards, and forgets those of one shard when it loads a snapshot of the shard or gives up its replica.
  */
 
+import { setNewest } from '../../base/collection/set-newest.ts'
 import type { QueueTraffic } from '../../contract/model/measures.ts'
 
 /** How many queues are remembered: those that a node names now, and twice as many that it has named before. */
@@ -24,12 +25,7 @@ export class QueueTotals {
     const before = this.#known.get(queue) ?? { measured, total: measured }
     const total = { ...before.total }
     for (const field of FIELDS) total[field] += Math.max(0, measured[field] - before.measured[field])
-    this.#known.delete(queue)
-    this.#known.set(queue, { measured, total })
-    if (this.#known.size > MOST_QUEUES) {
-      const [oldest = queue] = this.#known.keys()
-      this.#known.delete(oldest)
-    }
+    setNewest(this.#known, queue, { measured, total }, MOST_QUEUES)
     return total
   }
 }

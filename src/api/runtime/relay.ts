@@ -2,6 +2,7 @@
 
 import { required } from '../../base/assert.ts'
 import { type Pauses, pauseLength, withJitter } from '../../base/backoff.ts'
+import { setNewest } from '../../base/collection/set-newest.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
@@ -164,9 +165,7 @@ export class Relay {
     const code = isTroupeError(cause) ? cause.code : 'INTERNAL'
     const message = `the outbox '${this.#queue.name}' ${what}. It keeps its messages, and tries again: ${log?.explain(cause) ?? redactFailure(cause)}`
     const problem = { error: new TroupeError(code, message, { cause }), until: clock.now() + againMs + LINGER_MS }
-    this.#problems.delete(id)
-    const [oldest = id] = this.#problems.set(id, problem).keys()
-    if (this.#problems.size > MOST_PROBLEMS) this.#problems.delete(oldest)
+    setNewest(this.#problems, id, problem, MOST_PROBLEMS)
     if (clock.now() < this.#warnsAt) return
     this.#warnsAt = clock.now() + WARNING_MS
     log?.add({ level: 'warn', module: 'outbox', code, message })

@@ -1,5 +1,6 @@
 import { Cron, CronPattern } from 'croner'
 import { badArgument, nearestName } from '../argument.ts'
+import { setNewest } from '../collection/set-newest.ts'
 import { messageOf } from '../error.ts'
 import { KEY_LIMIT_BYTES } from '../limit.ts'
 import { type Calendar, daysOf, isCalendar, neverFires, readCalendar } from './calendar.ts'
@@ -58,10 +59,7 @@ export class CronTimes {
       if (later.length >= fewest || known.isAll) return later.slice(0, most)
     }
     const times = planCron(cron, timeZone, after, most)
-    this.#known.delete(key)
-    this.#known.set(key, { after, times, isAll: times.length < most })
-    const [oldest] = this.#known.keys()
-    if (this.#known.size > KNOWN_LIMIT && oldest !== undefined) this.#known.delete(oldest)
+    setNewest(this.#known, key, { after, times, isAll: times.length < most }, KNOWN_LIMIT)
     return times
   }
 

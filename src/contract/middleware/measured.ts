@@ -16,14 +16,7 @@ export function measuredDriver(
 ): CompleteDriver {
   // Operations with the same label share one object, because the meters keep a series for each object.
   const known = new Map<Label, Measured>()
-  const measuredAs = (label: Label): Measured => {
-    let measured = known.get(label)
-    if (measured === undefined) {
-      measured = splitLabel(label)
-      known.set(label, measured)
-    }
-    return measured
-  }
+  const measuredAs = (label: Label): Measured => known.getOrInsertComputed(label, splitLabel)
   return wrapDriver(driver, isCounted, (operation, facet) => {
     const optionsAt = operation.args.indexOf('options')
     const writes = operation.label === 'map.get' || operation.facet === 'locks' ? undefined : unfinished

@@ -1,5 +1,6 @@
 /** Notes the limits that a thread reaches. One note feeds a metric and the log, and through the log the health and `doctor`. */
 
+import { setNewest } from '../../base/collection/set-newest.ts'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { type Family, type Meters, OTHER } from '../metric/meters.ts'
@@ -92,9 +93,7 @@ export class LimitNotes {
   /** Keeps an event for `recent`, if it is about a limit. It may come from another thread. */
   remember(event: LogEvent): void {
     if (event.details?.limit === undefined) return
-    this.#shown.delete(keyOf(event))
-    const [oldest = ''] = this.#shown.set(keyOf(event), event).keys()
-    if (this.#shown.size > MOST_SHOWN) this.#shown.delete(oldest)
+    setNewest(this.#shown, keyOf(event), event, MOST_SHOWN)
   }
 
   get recent(): readonly LogEvent[] {

@@ -1,6 +1,7 @@
 /** Makes the spans of a program, and knows to which trace its calls belong. */
 
 import type { Headers } from '../../base/binary/headers.ts'
+import { setNewest } from '../../base/collection/set-newest.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock, Millis, TimePorts, WallMillis } from '../../base/time.ts'
 import { contextOf, flagsOf, type SpanRecord, type StageTimes, type TraceContext } from '../span.ts'
@@ -304,11 +305,7 @@ class TraceSizes {
   add(traceId: string): void {
     const size = this.#sizes.get(traceId) ?? 0
     // Move the trace to the end, so that the traces that were used least recently come first.
-    this.#sizes.delete(traceId)
-    this.#sizes.set(traceId, size + 1)
-    if (this.#sizes.size <= MOST_TRACES) return
-    const [oldest = ''] = this.#sizes.keys()
-    this.#sizes.delete(oldest)
+    setNewest(this.#sizes, traceId, size + 1, MOST_TRACES)
   }
 }
 

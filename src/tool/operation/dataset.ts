@@ -6,7 +6,7 @@ import { placeOf } from '../../api/data/name.ts'
 import { defineQueue, type QueueDefinition } from '../../api/message/queue.ts'
 import { defineTopic, type TopicDefinition, type TroupeTopic } from '../../api/message/topic.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { ignoring, TroupeError } from '../../base/error.ts'
 import type { CallOptions, NamedTopic, Published } from '../../contract/contract.ts'
 import { type Field, flag, optionalChoice, text, texts } from './field.ts'
 
@@ -72,9 +72,7 @@ export async function existingTopic(troupe: Troupe, name: string, options: CallO
 }
 
 /** Handles the rejection of a call that a tool can do without, on an engine that lacks it. */
-export function ignoreUnsupported(error: unknown): undefined {
-  if (!isTroupeError(error, 'UNSUPPORTED')) throw error
-}
+export const ignoreUnsupported: (error: unknown) => undefined = ignoring('UNSUPPORTED')
 
 /** Undefined if the engine does not tell the offset. The record is published nevertheless. */
 export function offsetOf(published: Published): bigint | undefined {

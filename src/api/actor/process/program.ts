@@ -187,12 +187,7 @@ export class Program implements Home {
 
   /** Returns the blueprint of a function. There is one, however many processes run the function. */
   plainBlueprint(body: ProcessBody): Blueprint {
-    let blueprint = this.#plain.get(body)
-    if (blueprint === undefined) {
-      blueprint = this.ports.plain(body)
-      this.#plain.set(body, blueprint)
-    }
-    return blueprint
+    return this.#plain.getOrInsertComputed(body, () => this.ports.plain(body))
   }
 
   add(process: Process): void {

@@ -3,6 +3,7 @@
  * would fail with a conflict and start again.
  */
 
+import { setNewest } from '../../../base/collection/set-newest.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { StoredValue } from '../../../contract/contract.ts'
 
@@ -42,9 +43,7 @@ export class Guesses {
   }
 
   remember(key: string, value: StoredValue): void {
-    this.#values.set(key, value)
-    const [oldest] = this.#values.keys()
-    if (oldest !== undefined && this.#values.size > GUESSES_LIMIT) this.#values.delete(oldest)
+    setNewest(this.#values, key, value, GUESSES_LIMIT)
   }
 }
 

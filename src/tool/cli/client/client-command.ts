@@ -65,7 +65,13 @@ export async function askOnce<Answer>(
   terminal: Terminal,
   ask: (client: Client) => Promise<Answer>,
 ): Promise<Answer> {
-  const client = await connect(line, terminal)
+  return askAndClose(await connect(line, terminal), ask)
+}
+
+export async function askAndClose<Asked extends { close(): Promise<void> }, Answer>(
+  client: Asked,
+  ask: (client: Asked) => Promise<Answer>,
+): Promise<Answer> {
   try {
     return await ask(client)
   } finally {

@@ -3,7 +3,7 @@
 import { TroupeError } from '../../../base/error.ts'
 import { profileOf } from '../../../contract/convention/profile.ts'
 import { combineDrivers } from '../../../contract/middleware/combined.ts'
-import { openEngines } from '../client/client-command.ts'
+import { askAndClose, openEngines } from '../client/client-command.ts'
 import { enginesOf } from '../client/engines.ts'
 import type { Command, Terminal } from '../line/command.ts'
 import type { CommandLine, Flag } from '../line/command-line.ts'
@@ -41,14 +41,12 @@ export function onEngines(command: Command): Command {
     if (remedy !== undefined) throw needsNodes(line, remedy)
     const replacement = REPLACED.get(name)
     if (replacement === undefined) return command.run(line, terminal)
-    return openEngines(engines, line, terminal).then(async ({ client, options }) => {
-      try {
+    return openEngines(engines, line, terminal).then(({ client, options }) =>
+      askAndClose(client, () => {
         const engine = profileOf('driver' in options ? options.driver : combineDrivers(options.drivers))
-        return await replacement({ client, engine }, line, terminal)
-      } finally {
-        await client.close()
-      }
-    })
+        return replacement({ client, engine }, line, terminal)
+      }),
+    )
   }
   return { ...command, flags: { ...flags, engine: ENGINE_FLAG }, run }
 }

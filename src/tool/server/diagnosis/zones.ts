@@ -2,20 +2,15 @@
 
 import { namesOf } from '../../../api/runtime/health.ts'
 import { type ClusterStatus, type CriticalZone, isServing } from '../../../contract/model/status.ts'
-
-interface ZoneProblem {
-  readonly code: string
-  readonly severity: 'warning'
-  readonly message: string
-}
+import type { Problem } from '../schema/answer/cluster.ts'
 
 /** The fewest zones of which any may fail. */
 const LEAST_ZONES = 3
 
-export function zoneProblems(status: ClusterStatus): readonly ZoneProblem[] {
+export function zoneProblems(status: ClusterStatus): readonly Omit<Problem, 'since'>[] {
   const { members, criticalZones = [], leaderZone } = status
   const missing = members.filter(({ zone }) => zone === undefined).map(({ node }) => node)
-  const found: ZoneProblem[] = []
+  const found: Omit<Problem, 'since'>[] = []
   if (leaderZone !== undefined && !members.some(({ zone }) => zone === leaderZone)) {
     const message = `no member is in the \`leaderZone\` '${leaderZone}', so any node leads. Correct that option, or set \`zone\`.`
     found.push({ code: 'ZONE_MISSING', severity: 'warning', message })

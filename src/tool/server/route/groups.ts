@@ -2,7 +2,7 @@
 
 import { waitAtMost } from '../../../api/data/waiting.ts'
 import { badArgument, defined } from '../../../base/argument.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { ignoring, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Position } from '../../../contract/contract.ts'
 import { existingTopic, notFound, TOPIC } from '../../operation/dataset.ts'
@@ -129,6 +129,4 @@ async function receive(services: Services, call: Receiving, member: string, end:
 }
 
 /** A member whose server does not answer ends with its lease. */
-function ignoreEnded(error: unknown): undefined {
-  if (!isTroupeError(error, 'FENCED', 'UNREACHABLE', 'OUTCOME_UNKNOWN')) throw error
-}
+const ignoreEnded = ignoring('FENCED', 'UNREACHABLE', 'OUTCOME_UNKNOWN')

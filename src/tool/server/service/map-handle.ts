@@ -4,7 +4,7 @@ import type { KnownMap, MapIdentity, MapKind } from '../../../api/data/map/catal
 import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
 import { type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { invalidArgument } from '../../../base/argument.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { ignoring, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { Right } from '../access/grant.ts'
 import type { Services } from './services.ts'
@@ -57,10 +57,6 @@ export async function readKey(services: MapServices, call: MapCall, key: string)
   const { map: name, kind = 'strong' } = call.query
   const isPlain = kind === 'strong' && !name.includes('@')
   const read = (map: MapIdentity): ReturnType<KindMap['get']> => mapOfKind(services.troupe, map).get(key, call.options)
-  const found = isPlain ? await read({ name, kind }).catch(ignoreConverted) : undefined
+  const found = isPlain ? await read({ name, kind }).catch(ignoring('CONVERTED')) : undefined
   return found ?? read(await meantMap(services, call, 'read'))
-}
-
-function ignoreConverted(error: unknown): undefined {
-  if (!isTroupeError(error, 'CONVERTED')) throw error
 }

@@ -2,6 +2,7 @@
 
 import type { TopicDefinition } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { setNewest } from '../../../base/collection/set-newest.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { topicNamed } from '../../operation/dataset.ts'
@@ -41,7 +42,7 @@ export class RecordPublisher {
       const published = await publish(definition)
       // Keep the definition only now that the shards know its rules: sent later, they could undo a change by another
       // process.
-      if (!isFresh) this.#keep(name, definition)
+      if (!isFresh) setNewest(this.#kept, name, { definition, until: this.#clock.now() + KEPT_MS }, MOST_KEPT)
       return published
     } catch (error) {
       this.forget(name)
@@ -52,12 +53,5 @@ export class RecordPublisher {
   /** Forgets the definition of a deleted topic. */
   forget(name: string): void {
     this.#kept.delete(name)
-  }
-
-  #keep(name: string, definition: TopicDefinition<unknown>): void {
-    this.#kept.delete(name)
-    this.#kept.set(name, { definition, until: this.#clock.now() + KEPT_MS })
-    const [oldest = name] = this.#kept.keys()
-    if (this.#kept.size > MOST_KEPT) this.#kept.delete(oldest)
   }
 }

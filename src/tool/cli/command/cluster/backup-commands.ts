@@ -13,6 +13,7 @@ import { realPorts } from '../../../../platform/system/ports.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
 import {
   addressesOf,
+  askAndClose,
   askOnce,
   CLIENT_FLAGS,
   CREDENTIAL_FLAGS,
@@ -225,11 +226,7 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
 async function queuesOfAllNamespaces(line: CommandLine, terminal: Terminal): Promise<readonly NamedQueueStats[]> {
   const options = { ...clientOptions(line, terminal), namespace: ALL_NAMESPACES }
   const client = await terminal.connect(await addressesOf(line, terminal), options)
-  try {
-    return await client.cluster.queueStats(callOptions(line))
-  } finally {
-    await client.close()
-  }
+  return askAndClose(client, ({ cluster }) => cluster.queueStats(callOptions(line)))
 }
 
 /**

@@ -1,8 +1,9 @@
 /** Finds the sides of a cut network, and says what each of them accepts. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Acceptance, ClusterStatus } from '../../../../contract/contract.ts'
+import type { Acceptance, ClusterStatus, MemberStatus } from '../../../../contract/contract.ts'
 import { isServing } from '../../../../contract/model/status.ts'
+import { askAndClose } from '../../client/client-command.ts'
 import type { ClientOptions, Terminal } from '../../line/command.ts'
 import { columns } from '../../terminal/layout.ts'
 import { elapsed } from '../../terminal/text.ts'
@@ -22,7 +23,14 @@ export async function sidesOf(
   options: ClientOptions,
 ): Promise<readonly Side[]> {
   const lost = status.members.filter(({ state, address }) => state === 'down' && address !== '')
-  const others = await Promise.all(lost.map(({ address }) => askAlone(terminal, address, options)))
+  /** Asks a single node. Undefined if it does not answer in time. */
+  const askAlone = ({ address }: MemberStatus): Promise<ClusterStatus | undefined> => {
+    const asked = terminal
+      .connectNode(address, options)
+      .then((client) => askAndClose(client, ({ troupe }) => troupe.cluster.status({ timeout: TIMEOUT_MS })))
+    return Promise.race([asked.catch(() => undefined), sleep(TIMEOUT_MS, undefined)])
+  }
+  const others = await Promise.all(lost.map(askAlone))
   const sides = new Map<string, Side>()
   for (const found of [status, ...others]) {
     if (found?.accepts === undefined) continue
@@ -30,23 +38,6 @@ export async function sidesOf(
     if (!sides.has(nodes.join())) sides.set(nodes.join(), { nodes, accepts: found.accepts })
   }
   return [...sides.values()]
-}
-
-/** Asks a single node. Undefined if it does not answer in time. */
-async function askAlone(
-  terminal: Terminal,
-  address: string,
-  options: ClientOptions,
-): Promise<ClusterStatus | undefined> {
-  const asked = async (): Promise<ClusterStatus | undefined> => {
-    const client = await terminal.connectNode(address, options)
-    try {
-      return await client.troupe.cluster.status({ timeout: TIMEOUT_MS })
-    } finally {
-      await client.close()
-    }
-  }
-  return Promise.race([asked().catch(() => undefined), sleep(TIMEOUT_MS, undefined)])
 }
 
 /** A table of what each side accepts; `''` if nodes of an earlier version do not tell. */

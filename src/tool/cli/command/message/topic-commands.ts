@@ -2,7 +2,7 @@
 
 import { type TopicBatch, type TopicRecord, type TroupeTopic, topicPattern } from '../../../../api/message/topic.ts'
 import { defined, invalidArgument, unknownName } from '../../../../base/argument.ts'
-import { isTroupeError } from '../../../../base/error.ts'
+import { ignoring } from '../../../../base/error.ts'
 import type { GroupOffsets, NamedTopic, Position } from '../../../../contract/contract.ts'
 import { OMITTED } from '../../../../contract/convention/retention.ts'
 import { matchesPattern, recordsBehind } from '../../../../contract/convention/topic.ts'
@@ -187,9 +187,7 @@ async function* tailTopics(client: Client, line: CommandLine, terminal: Terminal
 }
 
 /** If this member has lost a partition, its group reads the batch again. */
-function throwUnlessFenced(error: unknown): void {
-  if (!isTroupeError(error, 'FENCED')) throw error
-}
+const throwUnlessFenced = ignoring('FENCED')
 
 async function batchesOf(
   client: Client,

@@ -12,7 +12,7 @@ import { findHeld } from '../../../server/diagnosis/held.ts'
 import type { Found } from '../../../server/diagnosis/problems.ts'
 import { slowNodesOf } from '../../../server/diagnosis/slow.ts'
 import { findInNamespaces, findRunProblems } from '../../../server/diagnosis/workflows.ts'
-import { addressesOf, CLIENT_FLAGS, clientOptions, onCluster } from '../../client/client-command.ts'
+import { addressesOf, askAndClose, CLIENT_FLAGS, clientOptions, onCluster } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
@@ -68,11 +68,7 @@ async function findRuns(client: Client, line: CommandLine, terminal: Terminal, t
   if (options.namespace !== ALL_NAMESPACES) return [...own]
   const others = await findInNamespaces(await client.cluster.queueStats({ timeout }), async (namespace) => {
     const other = await terminal.connect(await addressesOf(line, terminal), { ...options, namespace })
-    try {
-      return await findRunProblems(other.workflows, { timeout })
-    } finally {
-      await other.close()
-    }
+    return askAndClose(other, ({ workflows }) => findRunProblems(workflows, { timeout }))
   })
   return [...own, ...others]
 }
