@@ -160,7 +160,7 @@ export class ValueCodec {
     const levels = isNew ? VALUE_LIMIT_DEPTH : STORED_LIMIT_DEPTH
     const table = new TableBuilder(value, { limit, levels }, dateAt, this.#standIns)
     this.#report(value)
-    // Prefer the MessagePack format, which is the only one that the first version of Troupe reads.
+    // Prefer the MessagePack format, so that a value has the same bytes as its stored copies.
     const plain = table.isPlain ? this.#packPlain(table) : undefined
     if (plain !== undefined) return tagged(MESSAGE_PACK, plain, limit)
     return tagged(TABLE, this.#pack([table.root, table.rows]), limit)

@@ -3,7 +3,7 @@
 import type { Span } from '../binary/span.ts'
 import { isTroupeError, TroupeError } from '../error.ts'
 
-/** The first byte is a format that no codec has, so that earlier versions fail with the same code. */
+/** The first byte is a format that no codec has. */
 const TITLE = '\x0ftroupe has lost '
 
 /** @param name such as "the key 'ann' of the map 'users'" */

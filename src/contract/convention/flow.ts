@@ -17,7 +17,7 @@ export interface Parent {
   readonly ifDead?: IfDead | undefined
 }
 
-/** Encodes the header of a child. Versions that do not know `ifDead` ignore the last item. */
+/** Encodes the header of a child. The default of `ifDead` is left out. */
 export function headerOf({ shard, child, flow, queue, ifDead = 'wait' }: Parent): string {
   return JSON.stringify([shard, child, flow, queue, ...(ifDead === 'wait' ? [] : [ifDead])])
 }

@@ -36,7 +36,7 @@ export interface ActorInfo {
 export interface ProgramActors {
   /** The name of the program, with which the ids of its actors begin. */
   readonly program: string
-  /** The name by which people know the program, such as `billing@n1`. Absent if it is silent, or of an older version. */
+  /** The name by which people know the program, such as `billing@n1`. Absent if it is silent, or has no name. */
   readonly name?: string
   /** Whether the program did not answer in time: its event loop may be blocked. Then nothing else is known. */
   readonly isSilent: boolean

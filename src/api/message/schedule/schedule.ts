@@ -98,7 +98,7 @@ export interface ScheduleState extends Omit<ScheduleStatus, 'payload'> {
   readonly value: unknown
 }
 
-/** The longest interval of a schedule. All replicas, also of earlier versions, accept it. */
+/** The longest interval of a schedule. All replicas accept it. */
 const LONGEST_INTERVAL_MS: Millis = 1e12
 const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'value', 'headers', 'missed', 'overlap', 'until'])
 const TIME_OPTIONS: ReadonlySet<string> = new Set(['cron', 'timeZone', 'every', 'on', 'from', 'at'])

@@ -45,7 +45,6 @@ const SLOW_LOOP_MS = 250
 const CATCH_UP_MS = 15_000
 /** The least part of a disk that should be free. */
 const LEAST_FREE = 0.05
-const MOST_MEMORY = 0.85
 /** The largest difference between two clocks that leases and schedules tolerate. */
 const MOST_SKEW_MS = 500
 /** A smaller lead of the log's time also comes from a restore, which adds a minute. */
@@ -132,7 +131,7 @@ function brokenLinks({ status, nodes, reachable }: Observation): readonly Link[]
 
 /** Finds the nodes that seem to be up, but could not be checked. */
 function silences({ status, nodes }: Observation): readonly Found[] {
-  const remedy = 'Its disk may hang, its machine may be overloaded, or its version may be too old to answer.'
+  const remedy = 'Its disk may hang, or its machine may be overloaded.'
   return nodes
     .filter(
       ({ node, facts }) => facts === undefined && status.members.some((each) => each.node === node && isServing(each)),
@@ -229,8 +228,7 @@ function calendars(nodes: readonly NodeReport[], middle: number): readonly Found
   if (ahead === undefined) return []
   const [direction, effect] = ahead > 0 ? ['ahead of', 'early'] : ['behind', 'late']
   const message = `the cluster's time is ${seconds(Math.abs(ahead))} ${direction} the clocks of its nodes, so schedules and messages with \`at\` come ${effect}.`
-  const remedy =
-    'Check the clocks. Once an upgrade is finished, the cluster follows a majority of them within ten minutes.'
+  const remedy = 'Check the clocks. The cluster follows a majority of them within ten minutes.'
   return [warning('CLUSTER_TIME', `${message} ${remedy}`)]
 }
 
@@ -254,8 +252,7 @@ function leads(nodes: readonly NodeReport[]): readonly Found[] {
 function loops({ nodes }: Observation): readonly Found[] {
   return nodes.flatMap(({ node, facts }) => {
     if (facts === undefined) return []
-    const { engineDelayMs, engineLoad, memoryBytes, memoryLimitBytes } = facts
-    const { isMemoryShort = memoryBytes >= memoryLimitBytes * MOST_MEMORY } = facts
+    const { engineDelayMs, engineLoad, memoryBytes, memoryLimitBytes, isMemoryShort } = facts
     const late = `the engine of ${node} was blocked for ${Math.round(engineDelayMs)} ms, and is ${percent(engineLoad)} busy.`
     const full = `${node} uses ${percent(memoryBytes / memoryLimitBytes)} of its memory, and soon refuses writes.`
     return [

@@ -40,7 +40,7 @@ export async function sidesOf(
   return [...sides.values()]
 }
 
-/** A table of what each side accepts; `''` if nodes of an earlier version do not tell. */
+/** A table of what each side accepts; `''` if no node has told that. */
 export async function sidesTable(sides: readonly Side[]): Promise<string> {
   const rows = sides.map(({ nodes, accepts }) => [nodes.join(' '), ...cells(accepts)])
   if (rows.length === 0) return ''

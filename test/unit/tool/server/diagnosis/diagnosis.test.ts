@@ -23,7 +23,7 @@ test('`troupe doctor` lists a full disk before mere warnings, and each message h
   const sick = report('n2', {
     disk: { freeBytes: 1e8, totalBytes: 1e10, syncMs: 300 },
     engineDelayMs: 900,
-    memoryBytes: 9e8,
+    isMemoryShort: true,
     version: '1.1.0',
   })
   expect(codesOf(observed([report('n1'), sick, report('n3')]))).toEqual([
