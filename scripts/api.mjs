@@ -18,8 +18,9 @@ const { exports } = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
 const entries = Object.values(exports).flatMap((target) =>
   typeof target === 'string' ? [] : [join(root, 'dist/entry', basename(target.types.default))],
 )
-const shared = ['index', 'driver']
-  .map((entry) => readFileSync(join(root, `dist/entry/${entry}.d.ts`), 'utf8'))
+// `troupe/driver` passes on the whole contract.
+const shared = ['entry/index', 'entry/driver', 'contract/contract']
+  .map((module) => readFileSync(join(root, `dist/${module}.d.ts`), 'utf8'))
   .join('\n')
   .replace(/\{[^}]*\}/g, (names) => names.replace(/\s+/g, ' '))
 const changed = entries.filter((types) => !isAsCommitted(types))

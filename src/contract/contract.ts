@@ -1,4 +1,7 @@
-/** The driver contract: what the API of Troupe requires of an engine, in one small facet for each kind of use. */
+/**
+ * The driver contract: what the API of Troupe requires of an engine, in one small facet for each kind of use.
+ * `troupe/driver` exports all of it.
+ */
 
 export type { SpanKind, SpanRecord, StageTimes, TraceContext, TracedCall } from '../telemetry/span.ts'
 export type { AtomicOperations, Counted, CountOptions, Demand, Rate, Verdict } from './facet/atomics.ts'
