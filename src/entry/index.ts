@@ -317,13 +317,7 @@ export type {
   CriticalZone,
   DeathReason,
   DeduplicationMode,
-  Dot,
-  EventualCount,
-  EventualItem,
-  EventualKind,
-  EventualStep,
   ExpiryOptions,
-  FacetName,
   Feature,
   Fence,
   GroupOffsets,
@@ -331,7 +325,6 @@ export type {
   IfDead,
   KeyRange,
   MapLimit,
-  MapSize,
   MemberStatus,
   MessageHolder,
   MessageState,
@@ -351,11 +344,8 @@ export type {
   QueueStats,
   Receipt,
   Revision,
-  ScheduleRule,
-  ScheduleStatus,
   Sent,
   SkippedRecords,
-  Stamp,
   TopicRules,
   Verdict,
   WriteOptions,
@@ -371,9 +361,6 @@ export type {
 export type {
   FinishedMove,
   KeyMove,
-  MoveChange,
-  MovedShard,
-  MoveLimits,
   MovePlan,
   PlannedMove,
   ReplicaMove,
@@ -387,7 +374,7 @@ export type { Opened, OpenHooks } from '../platform/open.ts'
 export type { SignalOptions } from '../platform/signals.ts'
 export { handleSignals } from '../platform/signals.ts'
 export type { WorkDueOptions } from '../platform/work-due.ts'
-export type { LogEvent, LogLevel, LogReport } from '../telemetry/log/event.ts'
+export type { LogEvent, LogLevel } from '../telemetry/log/event.ts'
 export type { Logger } from '../telemetry/log/logger.ts'
 export type {
   BusyKey,
