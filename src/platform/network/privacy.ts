@@ -3,16 +3,15 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { TroupeError } from '../../base/error.ts'
-import { LEVEL_0_6, type Level } from '../../native/format/command/level.ts'
-import type { Handshake, Privacy } from '../../native/format/wire/handshake.ts'
+import type { Handshake, HandshakeSettings } from '../../native/format/wire/handshake.ts'
 import type { Credentials } from './credentials.ts'
 import { type HandshakeLimits, type HandshakeResult, shakeHands } from './handshake.ts'
 import { encrypt } from './tls-of-secret.ts'
 import { userKey } from './user-key.ts'
 
-/** @param level the highest level of the cluster that this side has seen */
-export function privacyOf({ tls }: Credentials, level: Level): Privacy | undefined {
-  return tls === undefined ? { isRequired: level >= LEVEL_0_6, userKey: readableKey } : undefined
+/** Returns the `userKey` of a handshake. */
+export function userKeyFor({ tls }: Credentials): HandshakeSettings['userKey'] {
+  return tls === undefined ? readableKey : undefined
 }
 
 /** Runs the handshake, and then TLS if the sides have agreed on it. `done` gets the socket to use. */

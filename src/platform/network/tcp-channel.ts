@@ -18,7 +18,7 @@ import { type Credentials, NO_CREDENTIALS } from './credentials.ts'
 import { emitChunksDirectly, writeDirectly } from './direct-socket.ts'
 import { HANDSHAKE_LIMITS, hangUp, plainBytes, systemCrypto } from './handshake.ts'
 import { ParallelDial } from './parallel-dial.ts'
-import { privacyOf } from './privacy.ts'
+import { userKeyFor } from './privacy.ts'
 import { readInTurns } from './socket-turns.ts'
 
 /** The longest frame that an authenticated peer may send. */
@@ -312,9 +312,9 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
     const { secrets } = credentials
     const [secret, formerSecret] = secrets
     const self = { role: 'client', cluster, node: '', generation: 0, address: '', secret, formerSecret } as const
-    const privacy = privacyOf(credentials, options.level ?? 0)
+    const demands = { level: options.level, userKey: userKeyFor(credentials) }
     const dialling = new ParallelDial(address, {
-      handshake: (identify) => new Handshake('dialer', { ...self, privacy, identify }, systemCrypto),
+      handshake: (identify) => new Handshake('dialer', { ...self, ...demands, identify }, systemCrypto),
       tls: credentials.tls,
       limits: { ...HANDSHAKE_LIMITS, timeoutMs },
       done: (socket, result) => {

@@ -12,7 +12,7 @@ import type { Millis } from '../../base/time.ts'
 import type { Network, PeerHandler } from '../../native/engine/host/port.ts'
 import type { Level } from '../../native/format/command/level.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
-import { type Agreement, Handshake, isPrivate, type Party } from '../../native/format/wire/handshake.ts'
+import { type Agreement, Handshake, isTooOld, type Party } from '../../native/format/wire/handshake.ts'
 import { FRAME } from '../../native/format/wire/request.ts'
 import type { NoteLimit } from '../../telemetry/log/limits.ts'
 import type { NodeFacts } from '../../telemetry/node/facts.ts'
@@ -24,7 +24,7 @@ import { type HandshakeResult, hangUp, type Identify, systemCrypto } from './han
 import { IncomingHandshakes } from './incoming-handshakes.ts'
 import { type Bound, bindServers } from './listener.ts'
 import { NETWORK_LIMITS, type NetworkLimits } from './network-limits.ts'
-import { privacyOf } from './privacy.ts'
+import { userKeyFor } from './privacy.ts'
 import { TcpChannel, type TcpChannelSettings } from './tcp-channel.ts'
 
 export interface TcpNetworkOptions extends Pick<TcpChannelSettings, 'reclaimer' | 'input'> {
@@ -219,16 +219,16 @@ export class TcpNetwork implements Network {
     return { nodes, clients: [...this.#clients.values()].filter(({ secret }) => secret === former).length }
   }
 
-  /** Notes a level of the cluster. From level 7 on, no connection is without privacy. */
+  /** Notes a level of the cluster. Level 7 ends the connections of earlier versions. */
   sawLevel(level: Level): void {
     if (level <= this.#level) return
     this.#level = level
     // The caller is in the middle of a step, and must not hear of closed connections yet.
-    setImmediate(() => this.#renew((agreement) => this.#lacksPrivacy(agreement)))
+    setImmediate(() => this.#renew((agreement) => this.#isTooOld(agreement)))
   }
 
-  #lacksPrivacy(agreement: Agreement): boolean {
-    return privacyOf(this.#credentials, this.#level)?.isRequired === true && !isPrivate(agreement)
+  #isTooOld(agreement: Agreement): boolean {
+    return isTooOld(agreement, { level: this.#level, userKey: userKeyFor(this.#credentials) })
   }
 
   /** Closes the connections that do not comply with new rules. The other sides connect again at once. */
@@ -245,7 +245,8 @@ export class TcpNetwork implements Network {
         ...required(this.#self, 'identity of the node'),
         secret,
         formerSecret,
-        privacy: privacyOf(this.#credentials, this.#level),
+        level: this.#level,
+        userKey: userKeyFor(this.#credentials),
         identify,
         admit: (peer) => (peer.role === 'client' ? this.#refuseBeyondLimit() : this.#refuseDuplicate(peer)),
       },
@@ -359,7 +360,7 @@ export class TcpNetwork implements Network {
   #isOutdated(socket: Socket, agreement: Agreement): boolean {
     const { secret, preferred } = agreement
     const { secrets, tls } = this.#credentials
-    if (tls?.hasFormerAuthority(socket) === true || this.#lacksPrivacy(agreement)) return true
+    if (tls?.hasFormerAuthority(socket) === true || this.#isTooOld(agreement)) return true
     return secret !== undefined && (preferred !== secrets[0] || !secrets.includes(secret))
   }
 

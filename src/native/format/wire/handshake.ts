@@ -21,10 +21,13 @@ import { shown } from '../../../base/argument.ts'
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { type ErrorCode, TroupeError } from '../../../base/error.ts'
 import { isNodeId } from '../../../base/identity.ts'
-import { LEVEL_0_6, LOWEST_LEVEL } from '../command/level.ts'
+import { LEVEL_0_6, type Level, LOWEST_LEVEL } from '../command/level.ts'
+
+/** The protocol version of Troupe 0.6.0. It changes no frame, and only tells this release from the earlier ones. */
+const PROTOCOL_0_6 = 2
 
 /** The versions of the protocol between processes that this code can speak. */
-const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 1 }
+const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: PROTOCOL_0_6 }
 
 export const FEATURE = {
   /** Each later frame begins with a CRC-32 of its rest: TCP's own checksum misses one damaged packet in 65,536. */
@@ -89,19 +92,17 @@ export interface HandshakeSettings extends Party {
   readonly identify?: ((peer: Party) => void) | undefined
   /** Called by a listener once the dialer has proved that it holds the secret. Throws to refuse the dialer. */
   readonly admit?: (peer: Party) => void
-  /** Default: 1 to 1. */
+  /** Default: 1 to 2. */
   readonly versions?: VersionRange
   /** Bits of {@link FEATURE}. The connection uses the features that both sides have. Default: those of frames. */
   readonly features?: number
-  /** Offers `FEATURE.privacy`. Undefined if the connection is private already. */
-  readonly privacy?: Privacy | undefined
-}
-
-export interface Privacy {
-  /** Whether to refuse a side that lacks the feature. */
-  readonly isRequired: boolean
-  /** Returns a key that only the processes of this user know. */
-  userKey(): Uint8Array
+  /**
+   * Returns a key that only the processes of this user know. A side with this function offers `FEATURE.privacy`. Undefined
+   * if the connection is private already.
+   */
+  readonly userKey?: (() => Uint8Array) | undefined
+  /** The highest level of the cluster that this side has seen. Default: none. */
+  readonly level?: Level | undefined
 }
 
 export interface HandshakeCrypto {
@@ -182,6 +183,7 @@ export class Handshake {
       this.#theirs = readHello(reader)
       this.#settings.identify?.(this.#theirs)
       checkHellos(this.#own, this.#theirs)
+      this.#checkAge(this.#theirs)
       this.#choosePrivacy(this.#theirs)
       return { type: 'waiting', send: this.side === 'dialer' ? this.#proof(PROOF, this.#keys) : this.#own.bytes }
     }
@@ -196,20 +198,19 @@ export class Handshake {
     return { type: 'accepted', send, agreement: { ...agreement, connectionId: this.#sign(secret, CONNECTION) } }
   }
 
+  #checkAge(theirs: Hello): void {
+    if (!isTooOld(agreementOf(this.#own, theirs), this.#settings)) return
+    throw new TroupeError(
+      'VERSION_SKEW',
+      `${nameOf(theirs)} runs a version before 0.6.0, which a cluster refuses from level 7 on: upgrade it to Troupe 0.6.0 or later`,
+      { details: { level: LEVEL_0_6 } },
+    )
+  }
+
   /** The proofs cover both hellos, so nobody between two sides with a secret can remove the feature. */
   #choosePrivacy(theirs: Hello): void {
-    const { privacy } = this.#settings
-    if (privacy === undefined) return
-    if (isPrivate(theirs)) {
-      if (!theirs.authenticates) this.#keys = [privacy.userKey()]
-    } else if (privacy.isRequired) {
-      const lack = theirs.authenticates ? 'encrypt its connections' : 'prove its user'
-      throw new TroupeError(
-        'VERSION_SKEW',
-        `${nameOf(theirs)} cannot ${lack}, which a cluster requires from level 7 on: upgrade it to Troupe 0.6.0 or later`,
-        { details: { level: LEVEL_0_6 } },
-      )
-    }
+    const { userKey } = this.#settings
+    if (userKey !== undefined && isPrivate(theirs) && !theirs.authenticates) this.#keys = [userKey()]
   }
 
   /** Writes a proof for each secret. */
@@ -288,6 +289,14 @@ export function isPrivate({ features }: Pick<Agreement, 'features'>): boolean {
   return (features & FEATURE.privacy) !== 0
 }
 
+/** From level 7 on, the other side must run 0.6.0, and must have privacy if this side offers it. */
+export function isTooOld(
+  agreement: Pick<Agreement, 'version' | 'features'>,
+  { level = 0, userKey }: Pick<HandshakeSettings, 'level' | 'userKey'>,
+): boolean {
+  return level >= LEVEL_0_6 && (agreement.version < PROTOCOL_0_6 || (userKey !== undefined && !isPrivate(agreement)))
+}
+
 function commonVersion(own: Hello, theirs: Hello): number {
   return Math.min(own.versions.max, theirs.versions.max)
 }
@@ -299,7 +308,7 @@ export function nameOf(party: Party): string {
 /** Writes a hello. Its layout never changes: a later version may only add fields at its end. */
 function writeHello(settings: HandshakeSettings, nonce: Uint8Array): Hello {
   const { role, cluster, node, generation, start = 0, address, versions = PROTOCOL_VERSIONS } = settings
-  const features = (settings.features ?? FRAME_FEATURES) + (settings.privacy === undefined ? 0 : FEATURE.privacy)
+  const features = (settings.features ?? FRAME_FEATURES) + (settings.userKey === undefined ? 0 : FEATURE.privacy)
   const authenticates = settings.secret !== undefined
   const writer = new ByteWriter(512)
   writer.u8(HELLO)
@@ -330,7 +339,7 @@ function readHello(reader: ByteReader): Hello {
   const cluster = reader.text(MOST_CLUSTER_BYTES)
   const node = reader.text(MOST_NODE_BYTES)
   const address = reader.text(MOST_ADDRESS_BYTES)
-  // Only the hello of the first version ends here. Those of all others are alike: see decision 17.
+  // Only the hello of the first version ends here. Those of 0.2.0 to 0.5.0 are alike: see decision 17.
   if (reader.remaining === 0) {
     const message = 'version 0.1.0 is too old: upgrade all clients, stop all nodes, and start them with the new version'
     throw new TroupeError('VERSION_SKEW', message, { details: { level: LOWEST_LEVEL } })

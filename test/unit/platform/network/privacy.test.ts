@@ -82,7 +82,8 @@ async function echo(address: string, options: ConnectOptions = {}): Promise<stri
 /** Shakes hands as version 0.5.0 does. */
 function oldHandshake(socket: Socket, side: Handshake['side'], settings: HandshakeSettings): Promise<HandshakeResult> {
   cleanups.push(() => socket.destroy())
-  return new Promise((done) => shakeHands(socket, new Handshake(side, settings, systemCrypto), HANDSHAKE_LIMITS, done))
+  const handshake = new Handshake(side, { versions: { min: 1, max: 1 }, ...settings }, systemCrypto)
+  return new Promise((done) => shakeHands(socket, handshake, HANDSHAKE_LIMITS, done))
 }
 
 function serveAsOldNode(secret: Uint8Array | undefined, done: (result: HandshakeResult) => void, port = 0) {
@@ -150,8 +151,7 @@ describe('with a secret', () => {
   test('a node does not serve a client that goes on without TLS', async () => {
     const node = await startNode('a', { secret: FIRST })
     const socket = dial(node.address)
-    const privacy = { isRequired: false, userKey: () => FIRST }
-    await oldHandshake(socket, 'dialer', { ...CLIENT, secret: FIRST, privacy })
+    await oldHandshake(socket, 'dialer', { ...CLIENT, secret: FIRST, userKey: () => FIRST })
     socket.resume().write(TEXT)
     await closing(socket)
     expect(node.network.counters).toMatchObject({ clients: 0, refused: 1 })
@@ -207,6 +207,13 @@ describe.each(KINDS)('beside version 0.5.0, with %s', (_, secret) => {
     await closing(socket.resume())
     expect(node.clients.map((channel) => channel.send(TEXT))).toEqual([false, true])
     expect(await oldHandshake(dial(node.address), 'dialer', { ...CLIENT, secret })).toMatchObject({ error: UPGRADE })
+  })
+
+  test('at level 7, a node also refuses a client without privacy that claims the new protocol version', async () => {
+    const node = await startNode('a', { credentials })
+    node.network.sawLevel(LEVEL_0_6)
+    const client = { ...CLIENT, secret, versions: { min: 1, max: 2 } }
+    expect(await oldHandshake(dial(node.address), 'dialer', client)).toMatchObject({ error: UPGRADE })
   })
 
   test('a node connects to an old node only until level 7', async () => {

@@ -6,7 +6,7 @@ import { Handshake } from '../../../../src/native/format/wire/handshake.ts'
 import { BufferReclaimer } from '../../../../src/platform/network/buffer-reclaimer.ts'
 import { NO_CREDENTIALS } from '../../../../src/platform/network/credentials.ts'
 import { HANDSHAKE_LIMITS, shakeHands, systemCrypto } from '../../../../src/platform/network/handshake.ts'
-import { privacyOf } from '../../../../src/platform/network/privacy.ts'
+import { userKeyFor } from '../../../../src/platform/network/privacy.ts'
 import { connectChannel } from '../../../../src/platform/network/tcp-channel.ts'
 import { withSecret } from './certificate-files.ts'
 import { closing } from './closing.ts'
@@ -397,7 +397,7 @@ describe('invalid data on the port', () => {
     const node = await startNode('a')
     const socket = await rawSocket(node.address)
     const self = { role: 'client', cluster: '', node: '', generation: 0, address: '' } as const
-    const handshake = new Handshake('dialer', { ...self, privacy: privacyOf(NO_CREDENTIALS, 0) }, systemCrypto)
+    const handshake = new Handshake('dialer', { ...self, userKey: userKeyFor(NO_CREDENTIALS) }, systemCrypto)
     await new Promise((done) => shakeHands(socket, handshake, HANDSHAKE_LIMITS, done))
     expect(node.network.counters.clients).toBe(1)
     socket.resume().write(new Uint8Array(8).fill(255))

@@ -1,10 +1,12 @@
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { connect, createServer } from 'node:net'
+import { connect, createServer, type Socket } from 'node:net'
 import { createSecureContext } from 'node:tls'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
+import { LEVEL_0_5, LEVEL_0_6 } from '../../../../src/native/format/command/level.ts'
+import { Handshake } from '../../../../src/native/format/wire/handshake.ts'
 import { readCertificates, type TlsFiles } from '../../../../src/platform/network/certificate.ts'
 import {
   CredentialFiles,
@@ -12,11 +14,13 @@ import {
   type Credentials,
   NO_CREDENTIALS,
 } from '../../../../src/platform/network/credentials.ts'
-import { isClosedUnanswered } from '../../../../src/platform/network/parallel-dial.ts'
+import { HANDSHAKE_LIMITS, type HandshakeResult, systemCrypto } from '../../../../src/platform/network/handshake.ts'
+import { isClosedUnanswered, ParallelDial } from '../../../../src/platform/network/parallel-dial.ts'
 import { connectChannel } from '../../../../src/platform/network/tcp-channel.ts'
 import { TcpNetwork } from '../../../../src/platform/network/tcp-network.ts'
 import type { LogReport } from '../../../../src/telemetry/log/event.ts'
 import { CertificateFolder, newAuthority } from './certificate-files.ts'
+import { closing } from './closing.ts'
 
 let folder: CertificateFolder
 const cleanups: (() => void)[] = []
@@ -98,6 +102,27 @@ async function echo(address: string, credentials: Credentials): Promise<Uint8Arr
 }
 
 describe('connections with certificates', () => {
+  test('a node serves a client before 0.6.0 until level 7, and then disconnects it and tells it to upgrade', async () => {
+    const node = await startWith()
+    const { tls } = await load(folder.write('client'))
+    const connectOld = (): Promise<[Socket, HandshakeResult]> =>
+      new Promise((resolve) => {
+        const self = { role: 'client', cluster: '', node: '', generation: 0, address: '' } as const
+        const handshake = () => new Handshake('dialer', { ...self, versions: { min: 1, max: 1 } }, systemCrypto)
+        new ParallelDial(node.address, { handshake, tls, limits: HANDSHAKE_LIMITS, done: (...end) => resolve(end) })
+      })
+    node.network.sawLevel(LEVEL_0_5)
+    const [socket, result] = await connectOld()
+    cleanups.push(() => socket.destroy())
+    expect(result.type).toBe('accepted')
+    const closed = closing(socket.on('error', () => {}).resume())
+    node.network.sawLevel(LEVEL_0_6)
+    const error = { code: 'VERSION_SKEW', message: expect.stringContaining('upgrade it to Troupe 0.6.0') }
+    expect((await connectOld())[1]).toMatchObject({ error })
+    await closed
+    expect(await outcomeOf(node.address, { ...NO_CREDENTIALS, tls })).toBe('served')
+  })
+
   test('two nodes and a client with certificates of one authority connect, and frames of all sizes arrive', {
     tags: 'long',
   }, async () => {
