@@ -43,7 +43,7 @@ const COPY = requestVerb<CopyAnswer>(OPERATION.copy, (bytes) => {
 
 /** How often, and at which distance, a backup asks whether the transactions in range shards have ended. */
 const [DRAIN_POLLS, DRAIN_POLL_MS] = [50, 10]
-/** Resolves with the number of intents and waiting writes. Nodes that do not know the command have none, and answer 0. */
+/** Resolves with the number of intents and waiting writes. */
 const DRAIN = idempotentVerb(INTENT_COMMAND.drain, encodeValue, (bytes) => decodeCommandReply(bytes).revision)
 
 export interface BackupOptions extends CallOptions {

@@ -98,8 +98,9 @@ export class NativeMigration implements Migration {
       encodeGroup(writer, topic, group),
     )
     const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
-    if (reader.remaining > 0) decodeGroupState(reader)
-    return reader.remaining > 0 ? reader.u53() : undefined
+    if (reader.remaining === 0) return undefined
+    decodeGroupState(reader)
+    return reader.u53()
   }
 
   async holds(options: CallOptions): Promise<readonly MovedHold[]> {

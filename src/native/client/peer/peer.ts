@@ -96,7 +96,7 @@ export class NativePeer implements Peer {
   /**
    * Forgets the messages that the peer has confirmed. Returns true if it has room again after a message was refused.
    */
-  confirmed({ more, total = this.#confirmed + more }: Receipt): boolean {
+  confirmed({ total }: Receipt): boolean {
     const kept = this.#unconfirmed
     const bytes = Math.min(total - this.#confirmed, kept.length)
     if (bytes <= 0 || this.#skipped === Number.POSITIVE_INFINITY) return false

@@ -290,32 +290,25 @@ function spreadingVerb(send: Verb<Sent>, ports: SenderPorts): Verb<Sent> {
   return {
     ...send,
     decode(bytes, sent) {
-      const status = bytes[0]
-      const isRefused = status === STATUS.elsewhere || status === STATUS.malformed
-      const again = isRefused ? sendAgain(send, sent, status === STATUS.elsewhere, ports) : undefined
+      const again = bytes[0] === STATUS.elsewhere ? sendAgain(send, sent, ports) : undefined
       // If the message is sent again, the call settles as the second attempt does.
       return again === undefined ? send.decode(bytes, sent) : (again as unknown as Sent)
     },
   }
 }
 
-/**
- * Sends the message again without the flag `isSpread`: to the queue's only shard, or to a leader whose version may not
- * know the flag.
- */
+/** Sends the message again without the flag `isSpread`, to the queue's only shard. */
 function sendAgain(
   verb: Verb<Sent>,
-  { value, shard, deadline, signal, awaitsRoom, ordered }: Operation<Sent>,
-  isElsewhere: boolean,
+  { value, deadline, signal, awaitsRoom, ordered }: Operation<Sent>,
   { router, rules }: SenderPorts,
 ): Promise<Sent> | undefined {
   const body = unspread(value)
   if (body === undefined) return undefined
   const name = new ByteReader(body).text()
-  if (isElsewhere) rules.markSingle(name)
-  const place = isElsewhere ? router.shardOf(name, '') : shard
+  rules.markSingle(name)
   const options = { timeout: Math.max(0, deadline - router.clock.now()), ...(signal && { signal }) }
-  const again = new Operation(verb, { map: name, shard: place, value: body })
+  const again = new Operation(verb, { map: name, shard: router.shardOf(name, ''), value: body })
   again.awaitsRoom = awaitsRoom
   again.ordered = ordered
   return router.submit(again, options)

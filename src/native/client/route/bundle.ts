@@ -23,7 +23,7 @@ export interface Bundling<Answer> {
 }
 
 export interface BundlerPorts extends TimePorts {
-  /** Whether the driver is open, and the cluster can execute bundles. */
+  /** Whether the driver is open. */
   isOn(): boolean
   admit(operation: Operation<unknown>, options: TracedOptions): void
   /** Returns the operations that are under way. */

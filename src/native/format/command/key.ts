@@ -150,11 +150,10 @@ export interface UsageTerms {
 }
 
 /** Encodes the query for a {@link Usage}. From the first one on, the replica notes the reads of the map. */
-export function encodeUsageQuery(writer: ByteWriter, map: string, limit: number, terms?: UsageTerms): void {
+export function encodeUsageQuery(writer: ByteWriter, map: string, limit: number, terms: UsageTerms): void {
   writer.u8(QUERY.usage)
   writer.text(map)
   writer.u32(limit)
-  if (terms === undefined) return
   writer.u53(terms.hugeBytes)
   writer.u32(terms.intervals.length)
   for (const interval of terms.intervals) writeInterval(writer, interval)
@@ -164,7 +163,6 @@ export function encodeUsageQuery(writer: ByteWriter, map: string, limit: number,
 /** Reads a query for a {@link Usage} from behind its map up to the used keys. */
 export function readUsageQuery(reader: ByteReader): Omit<UsageTerms, 'used'> & { readonly limit: number } {
   const limit = reader.u32()
-  if (reader.remaining === 0) return { limit, hugeBytes: 0, intervals: [] }
   const hugeBytes = reader.u53()
   const intervals: KeyInterval[] = []
   for (let left = reader.u32(); left > 0; left--) intervals.push(readInterval(reader))

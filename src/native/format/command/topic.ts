@@ -76,7 +76,6 @@ export const TOPIC_COMMAND = {
  *   the offset after the last record.
  * - `offsets` `[topic, partition u32, time u53]` → {@link PartitionOffsets}.
  * - `group` `[topic, group]` → `[ok u8, generation u53, state, keepMs u53]` (see {@link GroupState}) or `absent`.
- *   Nodes before version 0.4.0 leave `keepMs` out.
  * - `groups` `[after text, limit u32]` → `[ok u8, 0 u53, more u8, count u32, key text …]`, in the order of the keys,
  *   `topic/group`.
  * - `topics` `[after text, limit u32]` → `[ok u8, 0 u53, more u8, count u32, (topic text, settings) …]`. Every shard

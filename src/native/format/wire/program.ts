@@ -81,7 +81,7 @@ export interface Receipt {
   /** How many bytes of messages the sender has received since its last receipt. */
   readonly more: number
   /** How many it has received in the session. */
-  readonly total?: number
+  readonly total: number
   readonly greeting?: Greeting | undefined
 }
 
@@ -97,7 +97,7 @@ export interface Greeting {
   readonly home: string
 }
 
-export function encodeReceipt({ more, total = 0, greeting }: Receipt): Uint8Array {
+export function encodeReceipt({ more, total, greeting }: Receipt): Uint8Array {
   const writer = new ByteWriter(64)
   writer.u32(more)
   writer.u53(total)
