@@ -2,6 +2,8 @@
 
 /** An iterator that may also hand out an item without a promise, as `Feed` does. */
 type Source<Item> = AsyncIterator<Item> & { poll?(): Item | undefined }
+type Next<Item> = IteratorResult<Item, undefined>
+type Later<Item> = (made: Item | undefined) => Next<Item> | Promise<Next<Item>>
 
 /**
  * Yields what `make` returns for each item of the source. Each loop starts the source again.
@@ -38,18 +40,23 @@ export class MappedIterator<From, To> implements AsyncIterator<To, undefined> {
     this.#isEnd = isEnd
   }
 
-  next(): Promise<IteratorResult<To, undefined>> {
+  next(): Promise<Next<To>> {
+    return this.#read(this.#onwards)
+  }
+
+  /** @param later gets what `make` has returned, unless that is a ready item */
+  #read(later: Later<To>): Promise<Next<To>> {
     const item = this.#source.poll?.()
-    if (item !== undefined) return Promise.resolve(this.#map(item))
+    if (item !== undefined) return Promise.resolve(this.#map(item, later))
     return this.#source
       .next()
       .then(
-        (result) => (result.done === true ? { done: true, value: undefined } : this.#map(result.value)),
+        (result) => (result.done === true ? { done: true, value: undefined } : this.#map(result.value, later)),
         this.#ended,
       )
   }
 
-  #map(item: From): IteratorResult<To, undefined> | Promise<IteratorResult<To, undefined>> {
+  #map(item: From, later: Later<To>): Next<To> | Promise<Next<To>> {
     let made: To | undefined | Promise<To | undefined>
     try {
       made = this.#make(item)
@@ -57,23 +64,29 @@ export class MappedIterator<From, To> implements AsyncIterator<To, undefined> {
       return this.#failed(error)
     }
     if (made !== undefined && !(made instanceof Promise)) return { done: false, value: made }
-    return Promise.resolve(made).then(this.#made, this.#failed)
+    return Promise.resolve(made).then(later, this.#failed)
   }
 
-  readonly #made = (value: To | undefined): IteratorResult<To, undefined> | Promise<IteratorResult<To, undefined>> =>
-    value === undefined ? this.next() : { done: false, value }
+  readonly #onwards: Later<To> = (value) => (value === undefined ? this.#skip() : { done: false, value })
+
+  /** Reads on in a loop, because a chain of promises would keep one for each skipped item. */
+  async #skip(): Promise<Next<To>> {
+    for (;;) {
+      const next = await this.#read((value) => ({ done: false, value: value as To }))
+      if (next.done === true || next.value !== undefined) return next
+    }
+  }
 
   /** After a rejected `next`, a loop does not call `return`, so this code closes the source. */
-  readonly #failed = (error: unknown): Promise<IteratorResult<To, undefined>> =>
-    this.return().then(() => this.#ended(error))
+  readonly #failed = (error: unknown): Promise<Next<To>> => this.return().then(() => this.#ended(error))
 
-  readonly #ended = (error: unknown): IteratorResult<To, undefined> | Promise<never> => {
+  readonly #ended = (error: unknown): Next<To> | Promise<never> => {
     if (this.#isEnd(error)) return { done: true, value: undefined }
     if (this.rethrow === undefined) throw error
     return this.rethrow(error)
   }
 
-  async return(): Promise<IteratorResult<To, undefined>> {
+  async return(): Promise<Next<To>> {
     await this.#source.return?.()
     return { done: true, value: undefined }
   }

@@ -1,3 +1,4 @@
+import { queryObjects } from 'node:v8'
 import { describe, expect, test } from 'vitest'
 import { mapStream } from '../../../src/call/map-stream.ts'
 
@@ -29,6 +30,17 @@ describe('mapStream', () => {
     })[Symbol.asyncIterator]()
     const results = await Promise.all([stream.next(), stream.next(), stream.next(), stream.next()])
     expect(results.map(({ value }) => value)).toEqual(['item 1', 'item 2', 'item 3', undefined])
+  })
+
+  test('a mapped stream keeps nothing of the items that it skips', async () => {
+    const promises: number[] = []
+    const stream = mapStream(counting(5001).start, (item) => {
+      if (item % 5000 === 1) promises.push(queryObjects(Promise, { format: 'count' }))
+      return item === 5001 ? item : undefined
+    })
+    expect(await Array.fromAsync(stream)).toEqual([5001])
+    const [before = 0, after = 0] = promises
+    expect(after - before).toBeLessThan(100)
   })
 
   test('leaving the loop over a mapped stream also closes the original stream', async () => {
