@@ -84,9 +84,9 @@ export class RedisLink {
     return (await this.execute(route, send, { signal, isRepeatable: true })).reply
   }
 
-  /** Runs a script in Redis on the keys of one name. */
-  script(script: Script, key: string, given: readonly Argument[], execution: Execution): Promise<Executed> {
-    return this.execute(key, (client) => sendScript(client, script, key, given), execution)
+  /** Like `command`, for a script on the keys of one name. */
+  script(script: Script, key: string, given: readonly Argument[], signal: AbortSignal): Promise<Reply> {
+    return this.command(key, (client) => sendScript(client, script, key, given), signal)
   }
 
   close(): void {

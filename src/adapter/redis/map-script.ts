@@ -16,7 +16,7 @@
 
 import { COUNTERS } from './counter-script.ts'
 import { RATES } from './rate-script.ts'
-import { CALLS, COMMANDS, forEachCall, type Script, scriptOf, WHOLE } from './script.ts'
+import { CALLS, COMMANDS, forEachCall, type Script, scriptsOf, WHOLE } from './script.ts'
 
 /** The number of digits of a revision, which is a time in microseconds. They are enough until the year 2286. */
 export const REVISION_DIGITS = 16
@@ -325,11 +325,4 @@ local isLogged = found[1] and found[1][1] == after .. '-0' and table.remove(foun
 return { lastOf(found, after), found, (isLogged or after == lost) and 1 or 0 }`,
 }
 
-export const MAP_SCRIPTS: Readonly<Record<MapScript, Script>> = {
-  write: scriptOf(LIBRARY + BODIES.write),
-  clear: scriptOf(LIBRARY + BODIES.clear),
-  get: scriptOf(LIBRARY + BODIES.get),
-  expire: scriptOf(LIBRARY + BODIES.expire),
-  scan: scriptOf(LIBRARY + BODIES.scan),
-  changes: scriptOf(LIBRARY + BODIES.changes),
-}
+export const MAP_SCRIPTS: Readonly<Record<MapScript, Script>> = scriptsOf(LIBRARY, BODIES)

@@ -146,10 +146,8 @@ export class RedisMaps implements Maps, Expiry, AtomicOperations {
   }
 
   async #read(map: string, given: readonly Argument[], options: CallOptions): Promise<Reply> {
-    const answer = await this.#parts.link.calls.run(options, (signal) =>
-      this.#parts.link.script(MAP_SCRIPTS.scan, this.#parts.names.map(map), given, { signal, isRepeatable: true }),
-    )
-    return answer.reply
+    const { link, names } = this.#parts
+    return await link.calls.run(options, (signal) => link.script(MAP_SCRIPTS.scan, names.map(map), given, signal))
   }
 
   /** Waits for the watches of a map that are starting, so that they see the next write. Returns undefined if there are none. */

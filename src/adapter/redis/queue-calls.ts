@@ -42,10 +42,9 @@ export class QueueScripts {
     options: CallOptions,
   ): Promise<Reply> {
     const args = [queueRulesText(queue.rules), ...given]
-    const executed = await this.#link.calls.run(options, (signal) =>
-      this.#link.script(QUEUE_SCRIPTS[name], this.#names.queue(queue.name), args, { signal, isRepeatable: true }),
+    return await this.#link.calls.run(options, (signal) =>
+      this.#link.script(QUEUE_SCRIPTS[name], this.#names.queue(queue.name), args, signal),
     )
-    return executed.reply
   }
 
   async send(queue: NamedQueue, given: readonly Argument[], options: CallOptions): Promise<readonly Reply[]> {

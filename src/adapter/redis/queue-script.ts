@@ -18,7 +18,7 @@
 
 import { MAX_ATTEMPTS_HEADER, RETRY_HEADER } from '../../base/binary/headers.ts'
 import { OMITTED } from '../../contract/convention/retention.ts'
-import { CALLS, COMMANDS, forEachCall, KEEP_RULES, type Script, scriptOf, WHOLE } from './script.ts'
+import { CALLS, COMMANDS, forEachCall, KEEP_RULES, type Script, scriptsOf, WHOLE } from './script.ts'
 
 /**
  * Redis at its memory limit refuses commands that add data, unless the script has sent another write before. So workers
@@ -665,7 +665,5 @@ return count`,
 
 /** @param rules the rules of a queue for which none were set, as JSON */
 export function queueScripts(rules: string): Readonly<Record<QueueScript, Script>> {
-  const library = LIBRARY.replace('DEFAULT_RULES', `'${rules}'`)
-  const scripts = Object.entries(BODIES).map(([name, body]) => [name, scriptOf(library + body)])
-  return Object.fromEntries(scripts)
+  return scriptsOf(LIBRARY.replace('DEFAULT_RULES', `'${rules}'`), BODIES)
 }

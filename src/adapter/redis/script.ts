@@ -13,6 +13,15 @@ export function scriptOf(text: string): Script {
   return { text, sha: createHash('sha1').update(text).digest('hex') }
 }
 
+/** Makes a script of each body, which begins with the functions that they share. */
+export function scriptsOf<Name extends string>(
+  library: string,
+  bodies: Readonly<Record<Name, string>>,
+): Readonly<Record<Name, Script>> {
+  const scripts = Object.entries<string>(bodies).map(([name, body]) => [name, scriptOf(library + body)])
+  return Object.fromEntries(scripts)
+}
+
 /**
  * Lua that runs `body` for each call of a run, and then has the list of their answers in `answers`.
  *

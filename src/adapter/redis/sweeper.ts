@@ -126,7 +126,7 @@ export class RedisSweeper {
 
   async #run(script: Script, key: string, given: readonly Argument[]): Promise<Reply> {
     const link = this.#link
-    return (await link.calls.run({}, (signal) => link.script(script, key, given, { signal, isRepeatable: true }))).reply
+    return await link.calls.run({}, (signal) => link.script(script, key, given, signal))
   }
 }
 

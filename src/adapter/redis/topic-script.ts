@@ -7,7 +7,7 @@
  */
 
 import { OMITTED } from '../../contract/convention/retention.ts'
-import { CALLS, forEachCall, KEEP_RULES, type Script, scriptOf } from './script.ts'
+import { CALLS, forEachCall, KEEP_RULES, type Script, scriptsOf } from './script.ts'
 
 /** How many bytes of records one call reads. */
 const PAGE_BYTES = 1_048_576
@@ -159,11 +159,4 @@ call('PUBLISH', bell, 'x')
 return 1`,
 }
 
-export const TOPIC_SCRIPTS: Readonly<Record<TopicScript, Script>> = {
-  publish: scriptOf(LIBRARY + BODIES.publish),
-  read: scriptOf(LIBRARY + BODIES.read),
-  seek: scriptOf(LIBRARY + BODIES.seek),
-  describe: scriptOf(LIBRARY + BODIES.describe),
-  replace: scriptOf(LIBRARY + BODIES.replace),
-  delete: scriptOf(LIBRARY + BODIES.delete),
-}
+export const TOPIC_SCRIPTS: Readonly<Record<TopicScript, Script>> = scriptsOf(LIBRARY, BODIES)

@@ -139,8 +139,7 @@ export class RedisTopics implements Topics {
     signal: AbortSignal,
   ): Promise<Reply> {
     const { link, names } = this.#parts
-    const options = { signal, isRepeatable: true }
-    return (await link.script(TOPIC_SCRIPTS[name], names.topic(topic), given, options)).reply
+    return await link.script(TOPIC_SCRIPTS[name], names.topic(topic), given, signal)
   }
 
   /** Returns the store in which Redis keeps the state of a consumer group. */
@@ -226,11 +225,8 @@ export class RedisTopics implements Topics {
   async #enter({ name, rules }: NamedTopic, signal: AbortSignal): Promise<void> {
     const { link, names } = this.#parts
     await link.command(names.topics, (client) => client.sadd(names.topics, name), signal)
-    const reply = await link.command(
-      `${names.topic(name)}:meta`,
-      (client) => client.hget(`${names.topic(name)}:meta`, 'rules'),
-      signal,
-    )
+    const meta = `${names.topic(name)}:meta`
+    const reply = await link.command(meta, (client) => client.hget(meta, 'rules'), signal)
     const before = reply === null ? undefined : { ...NO_LIMITS, ...JSON.parse(textOf(reply)) }
     if (before?.partitions === rules.partitions) warnOfChanges(`topic '${name}'`, before, rules)
   }

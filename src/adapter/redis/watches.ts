@@ -65,10 +65,7 @@ export class RedisWatches implements Watches {
   }
 
   async #after(map: string, at: Place, signal: AbortSignal): Promise<Place & { readonly entries: readonly Reply[] }> {
-    const { reply } = await this.#parts.link.script(MAP_SCRIPTS.changes, this.#parts.names.map(map), [at.last], {
-      signal,
-      isRepeatable: true,
-    })
+    const reply = await this.#parts.link.script(MAP_SCRIPTS.changes, this.#parts.names.map(map), [at.last], signal)
     if (reply === null) throw changesCompacted(map, at.last)
     const [last, found, isLogged] = listOf(reply)
     if (at.isLogged && numberOf(isLogged) === 0)
