@@ -1,13 +1,14 @@
 /** Divides the ranges that a transaction has scanned among the shards that can have keys of them. */
 
 import { appendTo } from '../../../base/collection/lists.ts'
-import { rangeInSlot, SLOTS, storedKey } from '../../../base/key/hash-range.ts'
+import { rangeInSlot, SLOTS } from '../../../base/key/hash-range.ts'
 import { boundsOf } from '../../../base/key/key-interval.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
 import type { KeyRange, RangeExpectation } from '../../../contract/contract.ts'
 import { RangeDigest, rangePart } from '../../format/command/range.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
+import { keyIn } from '../map/hash-ranges.ts'
 import type { Router } from '../route/router.ts'
 import type { Hold } from './turn.ts'
 
@@ -22,7 +23,7 @@ export function withRangeParts(
   for (const { map, from, until, entries } of expected) {
     const digests = new Map<number, RangeDigest>()
     for (const { key, revision } of entries) {
-      const stored = isHashRanged(map) ? storedKey(key) : key
+      const stored = keyIn(map, key)
       const shard = router.shardOf(map, stored)
       const digest = digests.get(shard) ?? new RangeDigest()
       digest.add(ENCODER.encode(stored), Number(revision))

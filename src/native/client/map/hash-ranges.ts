@@ -2,8 +2,10 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import { rangeInSlot, SLOT_BYTES, SLOTS, storedKey } from '../../../base/key/hash-range.ts'
-import { compareKeys } from '../../../base/key/key-order.ts'
+import { isInRange } from '../../../base/key/key-order.ts'
+import { isHashRanged } from '../../../base/key/ranged-name.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
+import { mapStream } from '../../../call/map-stream.ts'
 import type { Change, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import type { RangedMaps } from './ranged.ts'
 import { mergePages, type PageReader, type Pages } from './scan.ts'
@@ -11,6 +13,11 @@ import { mergePages, type PageReader, type Pages } from './scan.ts'
 /** The size of a page of one slot. A scan has up to two pages of each slot in memory. */
 const PAGE_BYTES = 16 * 1024
 const ALL: KeyRange = { from: '', until: '' }
+
+/** Returns a key as its map stores it. */
+export function keyIn(map: string, key: string): string {
+  return isHashRanged(map) ? storedKey(key) : key
+}
 
 /** Yields the keys of a range in their order. Each slot may have some of them. */
 export async function* scanSlots(
@@ -44,23 +51,13 @@ export function watchSlots(
   { from, until }: KeyRange,
 ): AsyncIterable<Change> {
   const stored = until === `${from}\0` ? { from: storedKey(from), until: `${storedKey(from)}\0` } : ALL
-  const isMeant = (key: string): boolean => compareKeys(from, key) <= 0 && (until === '' || compareKeys(key, until) < 0)
-  return {
-    // A generator could not end while it waits for a change.
-    [Symbol.asyncIterator]: () => {
-      const changes = watch(stored)[Symbol.asyncIterator]()
-      return {
-        async next() {
-          for (let next = await changes.next(); next.done !== true; next = await changes.next()) {
-            const key = next.value.key.slice(SLOT_BYTES)
-            if (isMeant(key)) return { done: false, value: { ...next.value, key } }
-          }
-          return { done: true, value: undefined }
-        },
-        return: async () => (await changes.return?.()) ?? { done: true, value: undefined },
-      }
+  return mapStream(
+    () => watch(stored),
+    (change) => {
+      const key = change.key.slice(SLOT_BYTES)
+      return isInRange(key, from, until) ? { ...change, key } : undefined
     },
-  }
+  )
 }
 
 function checkBound(map: string, bound: string): void {

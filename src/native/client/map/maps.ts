@@ -51,7 +51,7 @@ import { watch } from '../stream/watch.ts'
 import { FILL, GUARD, INCREMENT, type KeyVerb, SWAP, SWAP_OUT, TAKE, TOUCH } from './atomic.ts'
 import { askChangedKeys } from './changed-keys.ts'
 import { CLEAR } from './clear.ts'
-import { scanSlots, watchSlots } from './hash-ranges.ts'
+import { keyIn, scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
 import { CONVEY, conveySince, markMap, PEEK, type Peeked } from './marks.ts'
 import { RangedMaps } from './ranged.ts'
@@ -299,11 +299,6 @@ const FENCED_ON_ALL = { set: onAll(FENCED.set), delete: onAll(FENCED.delete) }
 const WITH_ACK = {
   leader: { set: onLeader(SET), delete: onLeader(DELETE) },
   all: { set: onAll(SET), delete: onAll(DELETE) },
-}
-
-/** Returns a key as its map stores it. */
-function keyIn(map: string, key: string): string {
-  return isHashRanged(map) ? storedKey(key) : key
 }
 
 function readOf(map: string, key: string, options: KeyReadOptions, get: typeof GET): Operation<StoredValue | Absent> {

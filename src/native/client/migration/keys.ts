@@ -4,7 +4,7 @@ import { badArgument, checkInteger } from '../../../base/argument.ts'
 import { required } from '../../../base/assert.ts'
 import { ByteWriter } from '../../../base/binary/bytes.ts'
 import { appendTo } from '../../../base/collection/lists.ts'
-import { SLOT_BYTES, storedKey } from '../../../base/key/hash-range.ts'
+import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
 import { writeInterval } from '../../../base/key/key-interval.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
 import { allEnded } from '../../../call/steps.ts'
@@ -12,7 +12,7 @@ import type { CallOptions, ChangedPlaces, MovedKey, Place } from '../../../contr
 import { decodeGetReply, encodeGet, type GetReply } from '../../format/command/command.ts'
 import { decodeShardChanges, FROM_NOW, MIGRATION_QUERY, type ShardChanges } from '../../format/command/migration.ts'
 import { intervalsOf } from '../../format/sharding/ranges.ts'
-import { scanSlots } from '../map/hash-ranges.ts'
+import { keyIn, scanSlots } from '../map/hash-ranges.ts'
 import { despiteMoves } from '../map/ranged.ts'
 import { type Pages, scan } from '../map/scan.ts'
 import { itemsOf, type Listing, type MigrationShards } from './shards.ts'
@@ -68,7 +68,8 @@ export async function findKeys(
   const found = new Map<Place, GetReply>()
   await despiteMoves(router, options, () => {
     const byShard = new Map<number, Place[]>()
-    for (const place of places) if (!found.has(place)) appendTo(byShard, router.shardOf(place.map, keyIn(place)), place)
+    for (const place of places)
+      if (!found.has(place)) appendTo(byShard, router.shardOf(place.map, keyIn(place.map, place.key)), place)
     return allEnded(Array.from(byShard, ([shard, own]) => findIn(shards, { shard, places: own, found }, options)))
   })
   return places.map((place) => {
@@ -93,7 +94,7 @@ async function findIn(shards: MigrationShards, { shard, places, found }: Search,
       const start = writer.length
       for (const place of rest) {
         if (writer.length - start > PAGE_BYTES) return
-        encodeGet(query, { map: place.map, key: keyIn(place) })
+        encodeGet(query, { map: place.map, key: keyIn(place.map, place.key) })
         writer.blob(query.lend())
       }
     })
@@ -161,11 +162,6 @@ function readPosition(text: string): ReadonlyMap<number, number> {
   if (!pairs.every((pair) => pair.length === 2 && pair.every(Number.isSafeInteger)))
     throw badArgument('since', 'a position that this engine has returned', text)
   return new Map(pairs.map(([shard = 0, revision = 0]) => [shard, revision]))
-}
-
-/** Returns a key as its map stores it. */
-export function keyIn({ map, key }: Place): string {
-  return isHashRanged(map) ? storedKey(key) : key
 }
 
 function givenKey(map: string, stored: string): string {

@@ -30,13 +30,13 @@ import {
 } from '../../format/command/queue.ts'
 import { encodeTopicConfigure, GROUP_MAP, TOPIC_COMMAND } from '../../format/command/topic.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
+import { keyIn } from '../map/hash-ranges.ts'
 import { despiteMoves } from '../map/ranged.ts'
 import type { Content, Destination, LargePayloads } from '../queue/large.ts'
 import { commandVerb, type Done } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
-import { keyIn } from './keys.ts'
 import { overtaken } from './marking.ts'
 import { askFlow } from './messages.ts'
 import {
@@ -302,7 +302,7 @@ export class Load {
     const left = new Map(keys.map((key) => [keyPart(key), key]))
     await despiteMoves(router, this.#options, () => {
       const byShard = new Map<number, Part[]>()
-      for (const [part, key] of left) appendTo(byShard, router.shardOf(key.map, keyIn(key)), part)
+      for (const [part, key] of left) appendTo(byShard, router.shardOf(key.map, keyIn(key.map, key.key)), part)
       return allEnded(Array.from(byShard, ([shard, parts]) => this.#send(shard, parts, (part) => left.delete(part))))
     })
   }

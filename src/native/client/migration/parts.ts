@@ -23,9 +23,9 @@ import { type ChildName, DEATHS, encodeBody } from '../../format/command/queue.t
 import { encodeScheduleStatuses } from '../../format/command/schedule.ts'
 import { encodeCommit, encodeGroupDelete, encodeGroupKeep, MEMBERS, TOPIC_COMMAND } from '../../format/command/topic.ts'
 import type { Part } from '../../format/command/transaction.ts'
+import { keyIn } from '../map/hash-ranges.ts'
 import type { LargeName } from '../queue/large.ts'
 import { definitionOf } from '../queue/schedule.ts'
-import { keyIn } from './keys.ts'
 
 export type ItemOf<Type extends MovedItem['type']> = Extract<MovedItem, { readonly type: Type }>
 
@@ -53,7 +53,7 @@ export function floorPart(revision: bigint): Part {
 
 export function keyPart(item: MovedKey): Part {
   const { map, value, ttl } = item
-  const key = keyIn(item)
+  const key = keyIn(item.map, item.key)
   if (value === undefined) return { kind: COMMAND.delete, encode: (writer) => encodeDelete(writer, { map, key }) }
   const write = { map, key, value, lifetime: ttl === undefined ? 0 : lifetimeOf({ ttl }) }
   return { kind: kindOfWrite(write), encode: (writer) => encodeWrite(writer, write) }

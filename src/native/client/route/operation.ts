@@ -59,8 +59,6 @@ export class SendAgain {
   readonly isExpired: boolean
   /** The first sequence number that a new session may have; 0 if the shard has not said. */
   readonly restart: number
-  /** Whether another shard has the key. */
-  readonly isMoved: boolean = false
   /** Why the operation has to wait, for the error after its timeout. */
   readonly delay: string | undefined
 
@@ -76,8 +74,6 @@ export class SendAgain {
  * rejected with this.
  */
 export class Moved extends SendAgain {
-  override readonly isMoved: boolean = true
-
   constructor() {
     super(false)
   }

@@ -18,7 +18,7 @@ import { Bundler } from './bundle.ts'
 import { NO_ROOM, readRefusal, timeoutError, unknownOutcome } from './failure.ts'
 import type { Link } from './link.ts'
 import type { Links } from './links.ts'
-import { Migrating, type Operation, RANGES_READY, READY, SendAgain, takeAll } from './operation.ts'
+import { Migrating, Moved, type Operation, RANGES_READY, READY, SendAgain, takeAll } from './operation.ts'
 import type { OperationMeters } from './operation-meters.ts'
 import { cancellationsOf } from './outcome.ts'
 import { LAST_TRY_MS, PAUSES, RetryTimer, ROOM_PAUSES } from './retry-timer.ts'
@@ -301,7 +301,7 @@ export class SendQueue {
   #sendAgain(operation: Operation<unknown>, again: SendAgain): void {
     const { routes, sessions, meters } = this.#ports
     this.#takeBack(operation)
-    if (again.isMoved) {
+    if (again instanceof Moved) {
       meters?.redirected(operation)
       if (operation.isBound) this.reject(operation, again)
       else this.#replace(operation, 'its keys are moving to another shard')

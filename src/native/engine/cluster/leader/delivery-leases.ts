@@ -34,10 +34,6 @@ export class DeliveryLeases {
     this.#deadlines = new Deadlines(ports, expired, { isExact: true })
   }
 
-  get size(): number {
-    return this.#given.size + this.#claimed.size
-  }
-
   *all(): Generator<Lease> {
     yield* this.#claimed.values()
     yield* this.#given.values()
