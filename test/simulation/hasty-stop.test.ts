@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { defineMap, type MapDefinition } from '../../src/api/data/map/map.ts'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
+import { GroupChanges } from '../../src/native/engine/cluster/member/group-changes.ts'
 import { Scan } from '../../src/native/engine/protocol/paxos/scan.ts'
 import { Fleet } from '../workload/fleet.ts'
 import { throttle } from '../workload/throttle.ts'
@@ -115,6 +116,22 @@ test.each(
   const { grow, removeUnscanned } = await begin(1)
   await grow(4)
   expect(await removeUnscanned(600, stopped)).toBe('key-0')
+})
+
+test.each([1, 2, 3])('a shard that begins right before the old replicas stop moves too (seed %i)', async (seed) => {
+  const { scene, grow, remove } = await begin(seed)
+  const events = defineMap<string>('events', { sharding: 'range' })
+  await grow(3)
+  // The new replicas are ready, but have not begun to copy this shard when the signals come.
+  const reviews = vi.spyOn(GroupChanges.prototype, 'review').mockReturnValue(true)
+  onTestFinished(() => reviews.mockRestore())
+  const { troupe } = scene.application()
+  await scene.settled(troupe.map(events).set('a', 'kept'))
+  await scene.settled(troupe.close())
+  const removed = remove(1, 2, 3)
+  scene.cluster.queue.at(scene.now + 700, () => reviews.mockRestore())
+  expect(await removed).toEqual([])
+  expect((await scene.settled(scene.application().troupe.map(events).get('a')))?.value).toBe('kept')
 })
 
 test('a replica that has replaced one other has all registers, so it can be the last one', async () => {

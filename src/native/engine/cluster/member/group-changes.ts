@@ -82,25 +82,29 @@ export class GroupChanges {
     if (groups.meta?.isLeader === true && hasZones(groups.memberList)) this.#pending.add(META_GROUP)
     if (this.#pending.size === 0) return false
     const receivers = new Set([...this.#pending].flatMap((id) => this.#receiversOf(groups.get(id))))
-    const mayCopy = this.#leavesCopies
-      ? () => false
-      : mayCopyOf(groups.pace.rules, shardMap, (id) => groups.holders(id))
+    const mayMove = mayCopyOf(groups.pace.rules, shardMap, (id) => groups.holders(id))
     let isChanging = false
     for (const id of this.#pending) {
       const group = groups.get(id)
-      if (group?.isLeader === true)
-        isChanging = this.#lead(group, shardMap, { receivers, mayCopy: id === META_GROUP || mayCopy(id) }) || isChanging
-      else if (group === undefined || this.#isPlacedHere(id)) this.#pending.delete(id)
+      if (group?.isLeader === true) {
+        const mayCopy = id === META_GROUP || (mayMove(id) && !this.#leavesCopies(group))
+        isChanging = this.#lead(group, shardMap, { receivers, mayCopy }) || isChanging
+      } else if (group === undefined || this.#isPlacedHere(id)) this.#pending.delete(id)
       else if (this.#isTakenOver(id, shardMap)) this.#drop(group)
     }
     return isChanging
   }
 
-  /** Whether this node stops, and a member with all data stays. A copy would then only delay the move of the votes. */
-  get #leavesCopies(): boolean {
+  /**
+   * Whether this node stops, and a member with all data stays in this group. A copy would then only delay the move of the
+   * votes. That member lacks a group that has begun after it became ready.
+   */
+  #leavesCopies({ core }: Group): boolean {
     const { groups, readiness, self } = this.#ports
     const stopping = stoppingOf(groups.memberList)
-    return stopping.includes(self) && groups.members.some((node) => !stopping.includes(node) && readiness.hasCopy(node))
+    const { incoming, learners } = core.configuration
+    const stays = (node: NodeId): boolean => !stopping.includes(node) && readiness.hasCopy(node)
+    return stopping.includes(self) && [...incoming, ...learners].some(stays)
   }
 
   /** Changes the members of a group that this node leads. Returns whether more changes will follow. */
