@@ -13,6 +13,8 @@ import type { Follower, ResetReason } from './follow.ts'
 const [AHEAD_BYTES, BEHIND_BYTES] = [64 * 1024, 8 * 1024 * 1024]
 /** The memory of an event without its item. */
 const EVENT_BYTES = 256
+/** More than an item with the largest value has. */
+const ITEM_BYTES = BEHIND_BYTES / 2
 
 /** Reads a source from the position of a client on. */
 type Follow = (client: Follower) => Promise<void>
@@ -157,6 +159,8 @@ class Reader {
     this.leave()
     stream.readers.add(this)
     this.place = { stream, link: stream.last }
+    // The stream may be waiting for slower clients.
+    stream.taken(stream.last)
   }
 }
 
@@ -271,7 +275,7 @@ class Stream implements Follower {
 
   #sizeOf(item: object): number {
     try {
-      return this.#source.parts.codec.unchecked.encode(item).length
+      return this.#source.parts.codec.unchecked.encode(item, ITEM_BYTES).length
     } catch {
       // A schema may return any value, and an unreadable one throws.
       return AHEAD_BYTES

@@ -148,3 +148,35 @@ test("a shared `toEvent` runs once for an item, and sees no client's async conte
   const values = await Promise.all(clients.map((client) => client.values(1)))
   expect([values.flat(2), toEvent.mock.calls.length]).toEqual([['nobody', 'nobody', 'eve'], 1])
 })
+
+test('a client that comes to the position of a stream that waits for a slow client gets its events', async () => {
+  const { troupe, streams } = await opened()
+  const topic = troupe.topic(news)
+  const stuck = Promise.withResolvers<undefined>()
+  onTestFinished(() => stuck.resolve(undefined))
+  await connect(topic, { toEvent: () => stuck.promise })
+  for (const value of [1, 'x'.repeat(100_000)]) {
+    await topic.publish(value, { key: 'a' })
+    await turn()
+  }
+  const fast = await connect(topic)
+  await expect.poll(streams).toBe(1)
+  await topic.publish(2, { key: 'a' })
+  expect(await fast.values(1)).toEqual([2])
+})
+
+test('values of the largest size count in full for how far a client is behind', async () => {
+  const { troupe, streams } = await opened()
+  const topic = troupe.topic(news)
+  const stuck = Promise.withResolvers<undefined>()
+  onTestFinished(() => stuck.resolve(undefined))
+  await connect(topic, { toEvent: () => stuck.promise })
+  const fast = await connect(topic, { toEvent: () => ({ data: 1 }) })
+  for (const _ of range(10)) {
+    await topic.publish(new Uint8Array(1024 * 1024 - 1), { key: 'a' })
+    await fast.next()
+  }
+  stuck.resolve(undefined)
+  await turn()
+  expect(streams()).toBe(2)
+})
