@@ -17,6 +17,7 @@ import { Ownership, type OwnershipParts } from '../owner/ownership.ts'
 import type { CallReceiver, EntityNetwork } from '../peer/network.ts'
 import type { OtherProgram } from '../peer/program.ts'
 import { PRESENT } from '../run/context.ts'
+import { notChanged } from '../run/lost-commit.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
 import { callSpan, traceOfCall } from '../run/trace.ts'
@@ -96,9 +97,16 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     const call = new EntityCall(this, whole, options, run)
     this.#deadlines.add(call, call.timeout, call.madeAt)
     if (call.signal !== undefined && call.aborted !== undefined) LISTENERS.add(call.aborted, call.signal)
-    this.send(call)
+    if (run?.isBaseCommitted === undefined) this.send(call)
+    else void this.#sendIf(run.isBaseCommitted, call)
     if (isQuery && !call.isOver) call.context = contexts.capture()
     return span === undefined ? call.result : span.follow(call.result)
+  }
+
+  /** Holds the call of a run back, because its arguments may follow from a state that is not committed yet. */
+  async #sendIf(isCommitted: Promise<boolean>, call: EntityCall): Promise<void> {
+    if (!(await isCommitted)) call.reject(notChanged(call.name, undefined))
+    else if (!call.isOver) this.send(call)
   }
 
   send(call: EntityCall): void {

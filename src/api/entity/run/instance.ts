@@ -25,7 +25,7 @@ import { type Change, KnownEntity } from './known-entity.ts'
 import { failureOf } from './lost-commit.ts'
 import { isStep, mayHaveRun, withRequest } from './repeat.ts'
 import { copyFor, pass, type Request } from './request.ts'
-import { EntityRun, type LiveEntity, type RunParts } from './run.ts'
+import { EntityRun, type LiveEntity, NO_EFFECTS, type RunParts } from './run.ts'
 import { SharedCommit } from './shared-commit.ts'
 import { callable, type Task, taskOf, unknownHandler } from './task.ts'
 import { type Failure, traceRun } from './trace.ts'
@@ -41,8 +41,6 @@ const QUARANTINE: Pauses = { firstMs: 1000, longestMs: 60_000 }
 type Caller = Pick<Request, 'isOver'>
 /** A shared commit is not repeated: its calls run again alone, each for as long as its own caller waits. */
 const ONE_TRY: Caller = { isOver: true }
-
-const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
 
 /** The place where an entity runs: its shard in this program. */
 export interface EntityShard {
@@ -171,7 +169,7 @@ export class Instance implements LiveEntity {
 
   /** Serves a request and those behind it with one commit. Resolves with those that must run again alone. */
   async #serveTogether(first: Request, known: KnownEntity): Promise<readonly Request[]> {
-    const { clock } = this.#shard.parts
+    const { clock, contexts, tracer } = this.#shard.parts
     const shared = new SharedCommit(known, clock.now())
     const served: unknown[] = []
     const hasNext = (): boolean => shared.hasRoom(clock.now()) && this.#mayShare(this.#waiting?.at(0), shared.entity)
@@ -185,7 +183,10 @@ export class Instance implements LiveEntity {
       await turn
     }
     const { entity, emitted } = shared
-    await shared.end(() => (entity === known ? this.isHeld : this.#commit(entity.change(emitted), ONE_TRY, emitted)))
+    const commit = (): Promise<void> =>
+      shared.end(() => (entity === known ? this.isHeld : this.#commit(entity.change(emitted), ONE_TRY, emitted)))
+    // The present context is that of the call that has made the entity busy, maybe long ago.
+    await contexts.run(undefined, () => (tracer?.isOn === true ? tracer.detached(commit) : commit()))
     await Promise.all(served)
     return shared.refused
   }
@@ -302,6 +303,7 @@ export class Instance implements LiveEntity {
       const task = taskOf(request, known.record, this.definition, this.#shard.parts)
       if (task === undefined) return undefined
       run = this.#beginRun(request, known)
+      run.isBaseCommitted = shared?.isCommitted
       began = clock.now()
       if (around !== undefined && task.isBuiltIn !== true) work = this.#workOf(request)
       let result = this.#handle(run, task, work)
@@ -352,7 +354,10 @@ export class Instance implements LiveEntity {
     const { request } = run
     const reply = copyFor(request, result, parts.codec.for(this.definition))
     const after = known.after(run, (calls) => withRequest(this.#shard.unanswered(calls), request, reply, parts))
-    const emitted = run.hasEffects ? tracedEffects(parts.tracer, await run.effects()) : NO_EFFECTS
+    const effects = run.effects()
+    // The calls before this one do not wait for a schema that needs more than this turn of the event loop.
+    if (shared !== undefined && isPromise(effects)) parts.scheduler.defer(() => shared.close())
+    const emitted = run.hasEffects ? tracedEffects(parts.tracer, await effects) : NO_EFFECTS
     const isShared = shared?.add(after ?? known, emitted, reply) === true
     if (shared !== undefined && !(await shared.wait(request, isShared && after !== undefined))) return
     if (!isShared) {

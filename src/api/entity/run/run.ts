@@ -28,6 +28,8 @@ const TIMER_OPTIONS: ReadonlySet<string> = new Set(['delay', 'at', 'cron', 'time
 const MOST_CLEARED = 512
 const TIMER_NAME = /^[^\0]{1,128}$/
 
+export const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
+
 export interface RunParts
   extends EffectParts,
     Pick<MessageParts, 'activity' | 'handlers' | 'tracer' | 'log' | 'untraced' | 'solitude' | 'around'> {
@@ -86,6 +88,8 @@ export class EntityRun implements EntitySelf<unknown> {
   onFailure: ((reason: unknown) => void) | undefined
   /** The calls of handlers of other entities; undefined if the run has made none. */
   steps: Steps | undefined
+  /** Set if the run has begun on the state of a shared commit. Resolves with whether that commit has happened. */
+  isBaseCommitted: Promise<boolean> | undefined
   /** The timers after the run, as a new map if the handler changed them. */
   timersAfter: ReadonlyMap<string, StoredTimer>
   readonly request: Request
@@ -314,8 +318,8 @@ export class EntityRun implements EntitySelf<unknown> {
   }
 
   /** Returns the messages, records and changes of maps that the handler has emitted. */
-  async effects(): Promise<readonly TransactionEffect[]> {
-    return (await this.#effects?.withoutResult()) ?? []
+  effects(): ReturnType<EffectBuffer['withoutResult']> {
+    return this.#effects?.withoutResult() ?? NO_EFFECTS
   }
 
   /** Lets the written maps that have a `limit` drop keys. */

@@ -44,6 +44,10 @@ export class SharedCommit {
     this.#endsAt = now + LONGEST_MS
   }
 
+  get isCommitted(): Promise<boolean> {
+    return this.#ended.promise
+  }
+
   /** Whether a further call may begin. */
   hasRoom(now: Millis): boolean {
     // The entity may store a reply twice: for the calling program, and for the calling entity.

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { z } from 'zod'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineEntity } from '../../../../src/api/entity/definition/define.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
@@ -161,4 +162,54 @@ test('with `around`, each call has a commit of its own', async () => {
   const one = openWith({ around: (_, next) => next() }, other).entity(other, 'a')
   await until(Promise.all(range(5).map(() => one.add())))
   expect(seen.commits).toBe(5)
+})
+
+test('a slow schema of one call delays none of the calls before it', async () => {
+  const { open, sleep, until, pass } = await opened()
+  const slow = defineQueue('slow', { schema: z.number().refine(() => sleep(5000).then(() => true)) })
+  const other = defineEntity('other', {
+    state: () => ({ n: 0 }),
+    handlers: {
+      add: (self, sends?: boolean) => {
+        if (sends === true) self.emit(slow, 1)
+        return ++self.state.n
+      },
+    },
+  })
+  const one = open(other).entity(other, 'a')
+  await until(one.add())
+  const [, second, ...later] = [one.add(), one.add(), one.add(true), one.add()]
+  await pass(25)
+  expect(await Promise.race([second, 'waits'])).toBe(3)
+  expect(await until(Promise.all(later))).toEqual([4, 5])
+})
+
+test.for([
+  ['happens', false, [1, 101, 101]],
+  ['is refused', true, [1, 'OVERLOADED', 1]],
+] as const)('the first call of another entity waits for the shared commit before it, which %s', async ([, isRefused, results]) => {
+  const world = openWorld(({ transactions }) => ({
+    transactions: replacing(transactions, {
+      commit: async (place, ...given) => {
+        await world.sleep(10)
+        const isMeant = isRefused && place.key === 'a' && [2, 3].includes(++commits)
+        return isMeant ? refuse() : transactions.commit(place, ...given)
+      },
+    }),
+  }))
+  let commits = -2
+  const purse = defineEntity('purse', {
+    state: () => ({ n: 0 }),
+    handlers: {
+      add: (self, n: number) => (self.state.n += n),
+      empty: (self, to?: string): unknown => {
+        const { n } = self.state
+        self.state.n = 0
+        return to === undefined ? n : self.entity(purse, to).add(n)
+      },
+    },
+  })
+  const one = world.open(purse).entity(purse, 'a')
+  await world.until(Promise.all([one.add(1), one.empty()]))
+  expect(await world.until(outcomesOf([one.add(1), one.add(100), one.empty('b')]))).toEqual(results)
 })

@@ -85,3 +85,17 @@ test('each call that waits for an entity is a part of the trace of its own calle
   expect(traceOf('stock/take')).toBe(traceOf('next'))
   expect(traceOf('stock/take')).not.toBe(traceOf('first'))
 })
+
+test('the shared commits of a busy entity are no part of the trace of its first caller', async () => {
+  const spans: SpanRecord[] = []
+  const { openTraced, until, pass } = openWorld()
+  const counter = defineEntity('counter', { state: () => ({ n: 0 }), handlers: { add: (self) => ++self.state.n } })
+  const troupe = openTraced(spans, counter)
+  const add = () => troupe.entity(counter, 'a').add()
+  await until(add())
+  await pass(5000)
+  await until(Promise.all([troupe.trace('first', add), add(), add()]))
+  await until(troupe.close())
+  const first = spans.find(({ name }) => name === 'first')
+  expect(spans.filter(({ name, traceId }) => traceId === first?.traceId && name.startsWith('commit'))).toHaveLength(1)
+})
