@@ -187,29 +187,32 @@ test('a slow schema of one call delays none of the calls before it', async () =>
 test.for([
   ['happens', false, [1, 101, 101]],
   ['is refused', true, [1, 'OVERLOADED', 1]],
-] as const)('the first call of another entity waits for the shared commit before it, which %s', async ([, isRefused, results]) => {
-  const world = openWorld(({ transactions }) => ({
-    transactions: replacing(transactions, {
-      commit: async (place, ...given) => {
-        await world.sleep(10)
-        const isMeant = isRefused && place.key === 'a' && [2, 3].includes(++commits)
-        return isMeant ? refuse() : transactions.commit(place, ...given)
+] as const)(
+  'the first call of another entity waits for the shared commit before it, which %s',
+  async ([, isRefused, results]) => {
+    const world = openWorld(({ transactions }) => ({
+      transactions: replacing(transactions, {
+        commit: async (place, ...given) => {
+          await world.sleep(10)
+          const isMeant = isRefused && place.key === 'a' && [2, 3].includes(++commits)
+          return isMeant ? refuse() : transactions.commit(place, ...given)
+        },
+      }),
+    }))
+    let commits = -2
+    const purse = defineEntity('purse', {
+      state: () => ({ n: 0 }),
+      handlers: {
+        add: (self, n: number) => (self.state.n += n),
+        empty: (self, to?: string): unknown => {
+          const { n } = self.state
+          self.state.n = 0
+          return to === undefined ? n : self.entity(purse, to).add(n)
+        },
       },
-    }),
-  }))
-  let commits = -2
-  const purse = defineEntity('purse', {
-    state: () => ({ n: 0 }),
-    handlers: {
-      add: (self, n: number) => (self.state.n += n),
-      empty: (self, to?: string): unknown => {
-        const { n } = self.state
-        self.state.n = 0
-        return to === undefined ? n : self.entity(purse, to).add(n)
-      },
-    },
-  })
-  const one = world.open(purse).entity(purse, 'a')
-  await world.until(Promise.all([one.add(1), one.empty()]))
-  expect(await world.until(outcomesOf([one.add(1), one.add(100), one.empty('b')]))).toEqual(results)
-})
+    })
+    const one = world.open(purse).entity(purse, 'a')
+    await world.until(Promise.all([one.add(1), one.empty()]))
+    expect(await world.until(outcomesOf([one.add(1), one.add(100), one.empty('b')]))).toEqual(results)
+  },
+)
