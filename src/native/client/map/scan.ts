@@ -17,10 +17,12 @@ import { whenFilled } from './filling.ts'
 import { localAnswer, maxAgeOf } from './record.ts'
 
 const PAGE_ENTRIES = 1000
-/** The first pages of a scan without a low limit have this many entries together, and each at most a quarter of them. */
-const FIRST_ENTRIES = 512
+/** The size of a source's first page in a scan without a low limit. A smaller one would cost about as much. */
+const FIRST_ENTRIES = 32
+/** The same for a scan with only one source. */
+const ONLY_FIRST_ENTRIES = 128
 /** How many times as large as the one before a page is. */
-const GROWTH = 8
+const GROWTH = 16
 export const PAGE_BYTES: number = 256 * 1024
 
 export interface RangePage {
@@ -116,14 +118,14 @@ export async function* scan(router: Router, map: string, range: KeyRange, option
 /** Asks all sources for their first page at once. Pages begin small, so that a scan that is left early has read little. */
 export async function* mergePages(sources: readonly Source[], options: ScanOptions): Pages {
   if (options.limit <= 0) return
-  const size = options.limit <= PAGE_ENTRIES ? options.limit : Math.ceil(FIRST_ENTRIES / Math.max(4, sources.length))
+  const small = sources.length === 1 ? ONLY_FIRST_ENTRIES : FIRST_ENTRIES
+  const size = options.limit <= PAGE_ENTRIES ? options.limit : small
   const streams = sources.map(({ range, read }) => new PageStream({ range, read, size }, options))
   const queue: PageStream[] = []
   for (const stream of streams) if (await stream.nextPage()) insert(queue, stream, options.reverse)
   let merged: PageEntry[] = []
-  for (let left = options.limit; left > 0; left--) {
-    const first = queue.shift()
-    if (first?.head === undefined) return
+  let first = queue.shift()
+  for (let left = options.limit; left > 0 && first?.head !== undefined; left--) {
     merged.push(first.head)
     const hasMore = left > 1 && first.advance()
     if (!hasMore || first.isDue || merged.length === PAGE_ENTRIES) {
@@ -131,7 +133,10 @@ export async function* mergePages(sources: readonly Source[], options: ScanOptio
       merged = []
       if (first.isDue && left > 1) first.fetch()
     }
+    // The only source needs no place in the queue.
+    if (hasMore && queue.length === 0) continue
     if (hasMore || (left > 1 && (await first.nextPage()))) insert(queue, first, options.reverse)
+    first = queue.shift()
   }
 }
 

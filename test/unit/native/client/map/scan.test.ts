@@ -23,9 +23,21 @@ async function scanned(sources: number, keys: number, { limit = Infinity, leaveA
   return { found, pages, read: pages.reduce((sum, size) => sum + size, 0) }
 }
 
-test.for([1, 16, 256])('a scan of %i sources that is left after 20 entries has read at most 1,024', async (sources) => {
+test.for([
+  [1, 128],
+  [16, 512],
+  [256, 8192],
+] as const)('a scan of %i sources that is left after 20 entries has read at most %i', async ([sources, most]) => {
   const { read } = await scanned(sources, 100_000, { leaveAfter: 20 })
-  expect(read).toBeLessThanOrEqual(1024)
+  expect(read).toBeLessThanOrEqual(most)
+})
+
+test.for([
+  [16, 5000, 2],
+  [256, 5000, 1],
+  [256, 50_000, 2],
+] as const)('a full scan of %i sources with %i keys asks each at most %i times', async ([sources, keys, times]) => {
+  expect((await scanned(sources, keys)).pages.length).toBeLessThanOrEqual(times * sources)
 })
 
 test('a scan with a low limit asks each source once', async () => {
