@@ -33,8 +33,13 @@ export interface Follower {
   open(): void
   /** Tells the client that it lacks earlier events, and gets all later ones. */
   reset(reason: ResetReason, id: string): void
-  /** Returns a promise if the client accepts no more until then. `shown` returns the data of the default event. */
-  send(item: object, id: string | undefined, shown: () => unknown): Promise<void> | undefined
+  /**
+   * Returns a promise if the client accepts no more until then.
+   *
+   * @param shown returns the data of the default event
+   * @param isShared whether other clients get the same item, so that this one must not change it
+   */
+  send(item: object, id: string | undefined, shown: () => unknown, isShared?: boolean): Promise<void> | undefined
 }
 
 export async function followTopic(topic: FollowedTopic, client: Follower, { from }: FollowOptions): Promise<void> {

@@ -4,6 +4,7 @@
  */
 
 import { detached } from '../../base/time.ts'
+import { roughSize } from '../../base/value/rough-size.ts'
 import { onAbort } from '../../call/aborts.ts'
 import { orAborted } from '../../call/pause.ts'
 import { READING, type Reading } from '../data/reading.ts'
@@ -13,7 +14,7 @@ import type { Follower, ResetReason } from './follow.ts'
 const [AHEAD_BYTES, BEHIND_BYTES] = [64 * 1024, 8 * 1024 * 1024]
 /** The memory of an event without its item. */
 const EVENT_BYTES = 256
-/** More than an item with the largest value has. */
+/** The most that an item counts, so that no single one leaves a current client behind. */
 const ITEM_BYTES = BEHIND_BYTES / 2
 
 /** Reads a source from the position of a client on. */
@@ -57,7 +58,7 @@ export interface Following {
   readonly follow: Follow
 }
 
-/** Like `follow(client)`, but on a shared stream if the handle is Troupe's own. Clients must not change the items. */
+/** Like `follow(client)`, but on a shared stream if the handle is Troupe's own. */
 export async function followShared(all: Sources, { handle, keys, follow }: Following, client: Follower): Promise<void> {
   const reading: Reading | undefined = Reflect.get(handle, READING)?.(handle)
   if (reading === undefined) return follow(client)
@@ -133,7 +134,8 @@ class Reader {
     const hasBegun = this.#hasBegun
     this.#hasBegun = true
     this.#position = position
-    if (event.type === 'item') return this.#client.send(event.item, position || undefined, event.shown)
+    if (event.type === 'item')
+      return this.#client.send(event.item, position || undefined, event.shown, stream.readers.size > 1)
     if (event.type === 'error') throw event.error
     if (event.type !== 'reset') return void this.#client.open()
     // The client loads the state after this event. So it needs no change that another stream has had by now.
@@ -275,9 +277,9 @@ class Stream implements Follower {
 
   #sizeOf(item: object): number {
     try {
-      return this.#source.parts.codec.unchecked.encode(item, ITEM_BYTES).length
+      return roughSize(item, ITEM_BYTES)
     } catch {
-      // A schema may return any value, and an unreadable one throws.
+      // An unreadable value throws.
       return AHEAD_BYTES
     }
   }

@@ -11,24 +11,27 @@ import type { EventOptions, ServerEvent } from './options.ts'
 
 /** The text of an event without its id, which is empty if `toEvent` leaves the item out. Or else the failure. */
 export type Made = string | { readonly error: unknown }
-export type EventMaker = (item: object, shown: () => unknown) => Made | Promise<Made>
+export type EventMaker = (item: object, shown: () => unknown, isShared: boolean) => Made | Promise<Made>
 
 type ToEvent = EventOptions['toEvent']
 
 export function eventMaker(toEvent: ToEvent, signal: AbortSignal): EventMaker {
   const all = processWide('texts of events', () => new Map<ToEvent, CommonWork<Made | Promise<Made>>>())
   const texts = CommonWork.join(all, toEvent, signal)
-  const make = (item: object, shown: () => unknown): Made | Promise<Made> => {
+  const make: EventMaker = (item, shown, isShared) => {
     try {
-      const event = toEvent === undefined ? { data: jsonOf(shown()) } : toEvent(ownCopy(item) as never)
+      const event =
+        toEvent === undefined ? { data: jsonOf(shown()) } : toEvent((isShared ? ownCopy(item) : item) as never)
       return isPromise(event) ? Promise.resolve(event).then(textOf).catch(failed) : textOf(event)
     } catch (error) {
       return failed(error)
     }
   }
   // A text for several clients must not depend on the `AsyncLocalStorage` of one.
-  return (item, shown) =>
-    texts.resultOf(item, (isShared) => (isShared ? detach(() => make(item, shown)) : make(item, shown)))
+  return (item, shown, isShared) =>
+    texts.resultOf(item, (isCommon) =>
+      isCommon ? detach(() => make(item, shown, isShared)) : make(item, shown, isShared),
+    )
 }
 
 function failed(error: unknown): Made {
@@ -48,8 +51,20 @@ function ownCopy(item: object): unknown {
 /** An instance of another class can only come from a schema, and has no general way to be copied. */
 function copied(value: unknown, copies: Map<object, unknown>): unknown {
   if (typeof value !== 'object' || value === null) return value
-  if (copies.has(value)) return copies.get(value)
+  const known = copies.get(value)
+  if (known !== undefined) return known
   const prototype: unknown = Object.getPrototypeOf(value)
+  if (prototype === Object.prototype) {
+    const object: Record<string, unknown> = { ...value }
+    copies.set(value, object)
+    for (const key in object) if (typeof object[key] === 'object') object[key] = copied(object[key], copies)
+    return object
+  }
+  if (prototype === Array.prototype) {
+    const array = copies.getOrInsert(value, []) as unknown[]
+    for (const item of value as unknown[]) array.push(copied(item, copies))
+    return array
+  }
   if (prototype === Date.prototype) return new Date(value as Date)
   if (prototype === Set.prototype) {
     const set = copies.getOrInsert(value, new Set()) as Set<unknown>
@@ -61,10 +76,7 @@ function copied(value: unknown, copies: Map<object, unknown>): unknown {
     for (const [key, item] of value as Map<unknown, unknown>) map.set(copied(key, copies), copied(item, copies))
     return map
   }
-  if (prototype !== Object.prototype && prototype !== Array.prototype) return value
-  const copy = copies.getOrInsert(value, Array.isArray(value) ? [...value] : { ...value }) as Record<string, unknown>
-  for (const key of Object.keys(copy)) copy[key] = copied(copy[key], copies)
-  return copy
+  return value
 }
 
 function textOf(made: ServerEvent | undefined): string {

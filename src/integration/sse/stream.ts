@@ -105,9 +105,9 @@ export class EventStream implements Follower {
     this.#write(eventText({ id, event: 'reset', data: JSON.stringify({ reason }) }))
   }
 
-  send(item: object, id: string | undefined, shown: () => unknown): Promise<void> | undefined {
+  send(item: object, id: string | undefined, shown: () => unknown, isShared = false): Promise<void> | undefined {
     this.open()
-    const made = this.#make(item, shown)
+    const made = this.#make(item, shown, isShared)
     return made instanceof Promise ? made.then((late) => this.#add(late, id)) : this.#add(made, id)
   }
 

@@ -58,7 +58,7 @@ function withIds(client: Follower, { idOf, idAfter, positionOf }: StreamIds): Fo
     signal: client.signal,
     open: () => client.open(),
     reset: (reason, at) => client.reset(reason === 'new' && position === undefined ? 'unknown' : reason, idOf(at)),
-    send: (item, at, shown) => client.send(item, at && idAfter(item, at), shown),
+    send: (item, at, shown, isShared) => client.send(item, at && idAfter(item, at), shown, isShared),
   }
 }
 

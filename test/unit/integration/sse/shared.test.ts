@@ -180,3 +180,12 @@ test('values of the largest size count in full for how far a client is behind', 
   await turn()
   expect(streams()).toBe(2)
 })
+
+test('the only client of a stream gets its items without a copy', async () => {
+  const { troupe } = await opened()
+  const made = { n: 1 }
+  const topic = troupe.topic(defineTopic('fixed', { schema: z.unknown().transform(() => made) }))
+  const client = await connect(topic, { toEvent: ({ value }: { value: object }) => ({ data: value === made }) })
+  await topic.publish(1)
+  expect(await client.values(1)).toEqual([true])
+})
