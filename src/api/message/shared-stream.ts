@@ -120,7 +120,8 @@ class Reader {
     if (place === undefined) {
       const stream = new Stream(this.#source, this.#position)
       this.#move(stream)
-      return void stream.begin(this.#follow)
+      stream.begin(this.#follow)
+      return undefined
     }
     const link = place.link.next
     if (link === undefined) return this.#wait(place.stream)
@@ -137,10 +138,12 @@ class Reader {
     if (event.type === 'item')
       return this.#client.send(event.item, position || undefined, event.shown, stream.readers.size > 1)
     if (event.type === 'error') throw event.error
-    if (event.type !== 'reset') return void this.#client.open()
-    // The client loads the state after this event. So it needs no change that another stream has had by now.
-    if (position === '') this.#moveToLive(stream)
-    return void this.#client.reset(hasBegun && event.reason === 'new' ? 'expired' : event.reason, position)
+    if (event.type === 'reset') {
+      // The client loads the state after this event. So it needs no change that another stream has had by now.
+      if (position === '') this.#moveToLive(stream)
+      this.#client.reset(hasBegun && event.reason === 'new' ? 'expired' : event.reason, position)
+    } else this.#client.open()
+    return undefined
   }
 
   #moveToLive(own: Stream): void {
@@ -151,7 +154,10 @@ class Reader {
 
   #wait(own: Stream): Promise<void> | undefined {
     const other = this.#hasBegun ? this.#source.at.get(this.#position) : undefined
-    if (other !== undefined && other !== own && other.last.position === this.#position) return void this.#move(other)
+    if (other !== undefined && other !== own && other.last.position === this.#position) {
+      this.#move(other)
+      return undefined
+    }
     return new Promise((resolve) => {
       this.wake = resolve
     })

@@ -178,7 +178,7 @@ export class Instance implements LiveEntity {
       next !== undefined;
       next = hasNext() ? this.#waiting?.shift() : undefined
     ) {
-      const [request, turn] = [next, shared.turn()]
+      const [request, turn] = [next, shared.beginCall()]
       served.push(this.#begin(request, () => this.#serve(request, shared)))
       await turn
     }
@@ -295,7 +295,10 @@ export class Instance implements LiveEntity {
       if (known === undefined) {
         if (engineClock.isStale || request.due !== undefined) await this.#checkClock(request)
         known = this.#known ?? (await this.#loaded(request))
-        if (known === undefined || !this.#shard.takes(request)) return void request.moved()
+        if (known === undefined || !this.#shard.takes(request)) {
+          request.moved()
+          return undefined
+        }
         // The caller may have given up while the entity was loaded.
         if (request.isOver) return undefined
         if (isCleanup(request.due, known.record)) return await this.#cleanUp(request, known)

@@ -56,7 +56,7 @@ export class SharedCommit {
   }
 
   /** Begins the turn of a call. Resolves when the call waits for the commit, or stays out of it. */
-  turn(): Promise<void> {
+  beginCall(): Promise<void> {
     this.#calls++
     return new Promise((resolve) => {
       this.#endTurn = resolve

@@ -37,7 +37,7 @@ export interface StateParts {
   readonly codec: ValueCodec
 }
 
-export function nothingStored({ version }: EntityDefinition): StoredEntity {
+function nothingStored({ version }: EntityDefinition): StoredEntity {
   return { revision: 0n, bytes: NOTHING, record: { version, state: NOTHING, timers: NO_TIMERS, calls: [] } }
 }
 

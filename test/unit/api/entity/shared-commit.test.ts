@@ -79,7 +79,7 @@ test('no result, error or query shows a change before its shared commit', async 
   await pass(15)
   expect([answers, await one.get()]).toEqual([[1], 1])
   await pass(10)
-  expect([answers.toSorted(), await one.get()]).toEqual([[1, 2, 2, 3, 'not 3'], 3])
+  expect([answers.map(String).toSorted(), await one.get()]).toEqual([['1', '2', '2', '3', 'not 3'], 3])
 })
 
 test('a handler that throws changes nothing in a shared commit, and the messages of the others keep their order', async () => {
@@ -123,7 +123,7 @@ test('the first promise of a handler delays none of the calls before it', async 
   const { one, pass, ended } = await opened()
   const [, second, ...later] = [one.add(), one.add(), one.add('promise'), one.add()]
   await pass(25)
-  expect(await Promise.race([second, 'waits'])).toBe(2)
+  expect(await Promise.race([second, Promise.resolve('waits')])).toBe(2)
   expect(await ended(later)).toEqual([3, 4])
 })
 
@@ -141,7 +141,8 @@ test.for([
   if (fault !== undefined) faults.set(2, fault)
   const values: unknown[] = []
   const watching = (async () => {
-    for await (const { value } of troupe.map(mirror).watch()) if (values.push(value) === 6) break
+    for await (const change of troupe.map(mirror).watch())
+      if (change.type === 'set' && values.push(change.value) === 6) break
   })()
   await pass(10)
   expect(await ended(range(6).map(() => one.add('set')))).toEqual([1, 2, 3, 4, 5, 6])
@@ -180,7 +181,7 @@ test('a slow schema of one call delays none of the calls before it', async () =>
   await until(one.add())
   const [, second, ...later] = [one.add(), one.add(), one.add(true), one.add()]
   await pass(25)
-  expect(await Promise.race([second, 'waits'])).toBe(3)
+  expect(await Promise.race([second, Promise.resolve('waits')])).toBe(3)
   expect(await until(Promise.all(later))).toEqual([4, 5])
 })
 

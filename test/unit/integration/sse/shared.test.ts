@@ -1,5 +1,4 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { setImmediate as turn } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { z } from 'zod'
 import { defineMap, defineTopic, memoryDriver, open } from '../../../../src/entry/index.ts'
@@ -8,6 +7,8 @@ import { EventClient, reset, resuming } from './client.ts'
 
 const news = defineTopic('news', { partitions: 4 })
 const users = defineMap('users')
+/** Lets the event loop turn once. */
+const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at)
 
 /** Opens a Troupe, and counts the subscriptions and watches that its handles have open. */
@@ -33,7 +34,8 @@ async function opened(options: Parameters<typeof open>[0] = { driver: memoryDriv
 async function connect(source: Followable, options: object = {}, lastId = '') {
   const request = new Request('http://localhost/', resuming(lastId))
   const client = new EventClient(await eventsResponse(source, request, options), lastId)
-  if (lastId === '') expect(await client.next()).toEqual(reset('new'))
+  const first = lastId === '' ? await client.next() : reset('new')
+  expect(first).toEqual(reset('new'))
   return client
 }
 
