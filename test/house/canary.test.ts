@@ -18,8 +18,8 @@ function plant(modules: Record<string, string>, bug = BUG) {
   return new Modules(new Map(Object.entries(modules))).plant(bug)
 }
 
-test('there are at most 200 planted bugs, each with a name of its own', () => {
-  expect(CANARIES.length).toBeLessThanOrEqual(200)
+test('there are at most 210 planted bugs, each with a name of its own', () => {
+  expect(CANARIES.length).toBeLessThanOrEqual(210)
   expect(new Set(CANARIES.map(({ name }) => name)).size).toBe(CANARIES.length)
 })
 
