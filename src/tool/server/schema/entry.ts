@@ -1,7 +1,7 @@
 /** Writes the entries of maps as JSON, and reads their revisions back. */
 
 import { hasCrdtValue, type KindEntry } from '../../../api/data/map/map-kind.ts'
-import { badArgument, defined } from '../../../base/argument.ts'
+import { badArgument } from '../../../base/argument.ts'
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import { MANY_LIMIT_BYTES } from '../../../base/limit.ts'
 import { lossIn } from '../../../base/value/lost-value.ts'
@@ -16,10 +16,13 @@ export const READ_AT_ONCE = 128
 type AnyEntry = Partial<KindEntry> & Pick<KindEntry, 'key'>
 
 export function entryItem(entry: AnyEntry, payloads: boolean): EntryItem {
-  const item = { key: entry.key, revision: `${entry.revision ?? 0}`, ...defined({ ttl: entry.ttl }) }
+  const { key, revision = 0, ttl } = entry
+  const item: { -readonly [Name in keyof EntryItem]: EntryItem[Name] } = { key, revision: `${revision}` }
+  if (ttl !== undefined) item.ttl = ttl
   if (!payloads || hasCrdtValue(entry)) return item
-  const others = entry.others?.map((other) => toJson(other))
-  return { ...item, value: toJson(entry.value), ...(others && { others }) }
+  item.value = toJson(entry.value)
+  if (entry.others !== undefined) item.others = entry.others.map((other) => toJson(other))
+  return item
 }
 
 /** Describes an entry of a page. A lost value does not hide the others. */

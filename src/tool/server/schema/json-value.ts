@@ -35,6 +35,7 @@ const NUMBERS: ReadonlyMap<string, number> = new Map([
 const MOST_REPEATED = 8 * 1024 * 1024
 /** About how many characters a name or a small value takes. */
 const PART_CHARACTERS = 10
+const PLAIN_LEVELS = 32
 
 /** The objects that contain a value, innermost last. */
 type Above = readonly object[]
@@ -70,7 +71,36 @@ export function parseAnyJson(text: string): JsonValue {
  * then this throws `TOO_LARGE`.
  */
 export function toJson(value: unknown): JsonValue {
-  return jsonOf(value, [], { seen: new Set(), left: MOST_REPEATED })
+  return isPlainJson(value) ? (value as JsonValue) : jsonOf(value, [], { seen: new Set(), left: MOST_REPEATED })
+}
+
+/**
+ * Whether a value is its own JSON, as most are. It is also false for a very large or deep value.
+ *
+ * @param isExact whether to refuse what JSON would lose or a store would change, such as a member of an array
+ */
+export function isPlainJson(value: unknown, isExact = false): boolean {
+  return roomAfter(value, MOST_REPEATED, PLAIN_LEVELS, isExact) >= 0
+}
+
+/** Subtracts at least as many characters as a repeat of the value would count. Returns -1 if the value is not plain. */
+function roomAfter(value: unknown, room: number, levels: number, isExact: boolean): number {
+  if (typeof value === 'string') return isExact && !value.isWellFormed() ? -1 : room - value.length
+  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0) ? room : -1
+  if (value === null || typeof value === 'boolean') return room
+  if (typeof value !== 'object' || levels === 0) return -1
+  let left = room - PART_CHARACTERS
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length && left >= 0; at++)
+      left = roomAfter(value[at], left - 3 * PART_CHARACTERS, levels - 1, isExact)
+    return isExact && left >= 0 && Object.keys(value).length > value.length ? -1 : left
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return -1
+  for (const name in value) {
+    if (left < 0 || name[0] === '$' || (isExact && (name === '__proto__' || !name.isWellFormed()))) return -1
+    left = roomAfter(value[name as keyof object], left - 2 * PART_CHARACTERS - name.length, levels - 1, isExact)
+  }
+  return left
 }
 
 /** For a member that an answer leaves out if it has no value. */
@@ -137,7 +167,7 @@ function jsonOf(value: unknown, above: Above, repeats: Repeats): JsonValue {
  * begins with `$`, if that is no known form.
  */
 export function fromJson(json: JsonValue, place: Place = { above: [] }): unknown {
-  if (typeof json !== 'object' || json === null) return json
+  if (typeof json !== 'object' || json === null || (place.above.length === 0 && isPlainJson(json))) return json
   if (Array.isArray(json)) return filled([] as unknown[], place, json, (array, part) => array.push(part))
   const [name = '', ...others] = Object.keys(json)
   const object = json as Readonly<Record<string, JsonValue>>

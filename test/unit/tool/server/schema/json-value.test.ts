@@ -34,6 +34,18 @@ describe('a value as JSON', () => {
     expect(roundTrip(value)).toStrictEqual(value)
   })
 
+  test('a plain value is its own JSON, and is not copied', () => {
+    const value = { a: [1, 'two', null, { b: true }] }
+    expect(toJson(value)).toBe(value)
+    expect(fromJson(value)).toBe(value)
+  })
+
+  test('a form is found at every depth, and after many plain parts', () => {
+    const nested = (depth: number): unknown => (depth === 0 ? 1n : [nested(depth - 1)])
+    for (const value of [nested(1), nested(32), nested(100), ['x'.repeat(9_000_000), 1n]])
+      expect(fromJson(JSON.parse(JSON.stringify(toJson(value))))).toStrictEqual(value)
+  })
+
   test('an error that is sent as JSON keeps its name, its message and its cause', () => {
     const found = roundTrip(new RangeError('too far', { cause: 7n })) as Error
     expect([found.name, found.message, found.cause]).toEqual(['RangeError', 'too far', 7n])
