@@ -96,7 +96,8 @@ export async function waitAtMost<Result>(
   try {
     return await Promise.race([promised, pauseUnlessAborted(parts, duration, over.signal).then(() => undefined)])
   } finally {
-    over.abort(undefined)
+    // Without a reason, the signal would build an error.
+    over.abort(null)
     over.release()
   }
 }

@@ -4,7 +4,7 @@ import type { MapKind } from '../../api/data/map/catalogue.ts'
 import { MAP_KINDS } from '../../api/data/map/map-kind.ts'
 import { placeOf } from '../../api/data/name.ts'
 import { defineQueue, type QueueDefinition } from '../../api/message/queue.ts'
-import { defineTopic, type TopicDefinition, type TroupeTopic } from '../../api/message/topic.ts'
+import { defineTopic, type TopicDefinition } from '../../api/message/topic.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { ignoring, TroupeError } from '../../base/error.ts'
 import type { CallOptions, NamedTopic, Published } from '../../contract/contract.ts'
@@ -63,12 +63,6 @@ export async function topicNamed(
   if (known !== undefined) return definitionOf(known)
   const { name, ...place } = placeOf(given)
   return defineTopic(name, place)
-}
-
-export async function existingTopic(troupe: Troupe, name: string, options: CallOptions): Promise<TroupeTopic<unknown>> {
-  const known = (await troupe.cluster.topics(options)).find((topic) => topic.name === name)
-  if (known === undefined) throw notFound(`there is no topic '${name}'`)
-  return troupe.topic(definitionOf(known))
 }
 
 /** Handles the rejection of a call that a tool can do without, on an engine that lacks it. */

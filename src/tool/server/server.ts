@@ -2,6 +2,7 @@
 
 import { defined, invalidArgument } from '../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { lazy } from '../../base/lazy.ts'
 import type { Clock, Millis, Timer } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
@@ -18,6 +19,7 @@ import { type HealthPorts, healthAnswer } from './route/health.ts'
 import type { Asked, Route } from './route/route.ts'
 import { ROUTES } from './route/routes.ts'
 import type { AuditItem, HealthAnswer } from './schema/answer/cluster.ts'
+import { placeIn } from './service/holdings.ts'
 import type { Services } from './service/services.ts'
 
 export interface ApiPorts extends Pick<HealthPorts, 'objection'> {
@@ -61,13 +63,13 @@ export async function answerRequest(ports: Ports, request: HttpRequest): Promise
 
 async function answer(ports: Ports, request: HttpRequest): Promise<HttpAnswer> {
   const method = request.method === 'HEAD' ? 'GET' : request.method
-  const health = method === 'GET' ? await healthAnswer(request, ports) : undefined
-  if (health !== undefined) return health
   const place = `${method} ${request.path}`
+  const route = ROUTES.get(place)
+  const health = method === 'GET' && route === undefined ? await healthAnswer(request, ports) : undefined
+  if (health !== undefined) return health
   if (place === 'GET /metrics') return metricsAnswer(ports, request)
   if (place === 'POST /v1/traces' && isBinary(request))
     return answerBinary(request, (json) => answerRequest(ports, json))
-  const route = ROUTES.get(place)
   if (route !== undefined) return run(ports, request, { place, route })
   const allowed = methodsOf(request.path)
   if (allowed.length > 0) {
@@ -104,19 +106,24 @@ function identify(ports: Ports, request: HttpRequest): Identity {
   return readToken(token, ports.signer, ports.clock.wallTime())
 }
 
-async function run(ports: Ports, given: HttpRequest, found: Found): Promise<HttpAnswer> {
-  const identity = identify(ports, given)
+async function run(ports: Ports, request: HttpRequest, { place, route }: Found): Promise<HttpAnswer> {
+  const identity = identify(ports, request)
   const services = ports.services().within(identity.namespace)
-  const request = { ...given, lasting: endingWithToken(ports, given, identity) }
+  const lasting = lazy(() => endingWithToken(ports, request, identity))
   const asked: Asked = {
     request,
+    lasting,
     grants: identity.grants,
-    read: (get) => readForPage(ports, request, identity, get),
+    read: (get) => readForPage(ports, { ...request, lasting: lasting() }, identity, get),
   }
-  checkGrant(found.route, asked)
-  const value = await audited(ports, { ...found, identity, asked }, () => found.route.run(services, asked))
+  checkGrant(route, asked)
+  const { right, kind } = route.access
+  if (right === 'admin' && kind === 'queue')
+    await services.receivers.giveBack(placeIn(identity.namespace, kind, request.query.get(kind) ?? ''))
+  const act = (): Promise<unknown> => route.run(services, asked)
+  const value = await (route.isAction === true ? audited(ports, { place, route, identity, asked }, act) : act())
   if (isStream(value)) return streamAnswer(value, services.ports)
-  return { ...jsonAnswer(value), ...(asked.undo === undefined ? {} : { undo: asked.undo }) }
+  return asked.undo === undefined ? jsonAnswer(value) : { ...jsonAnswer(value), undo: asked.undo }
 }
 
 /** Returns a signal that ends streams and long polls when their token expires or is revoked. */
@@ -164,8 +171,8 @@ async function readForPage(
         `there is no route GET /api/${get.slice(0, 200)}: /openapi.json lists all routes`,
       )
     const query = readSearch(get.split(/\?(.*)/s)[1] ?? '')
-    const request = { signal, lasting: reading.signal, header, query, body: noBody }
-    const asked = { request, grants, read, timeout: LIVE_TIMEOUT_MS }
+    const request = { signal, header, query, body: noBody }
+    const asked = { request, lasting: () => reading.signal, grants, read, timeout: LIVE_TIMEOUT_MS }
     checkGrant(route, asked)
     const value = await route.run(ports.services().within(namespace), asked)
     if (isStream(value))
@@ -203,22 +210,23 @@ interface Action extends Found {
  * have smaller rights, would fill it with their daily work.
  */
 async function audited(ports: Ports, action: Action, act: () => Promise<unknown>): Promise<unknown> {
-  const { route, place, identity } = action
-  if (route.isAction !== true) return act()
+  const { place, identity } = action
   const add = async (result: Pick<AuditItem, 'changed' | 'error'>, made?: string): Promise<void> => {
+    const names = administered(action)
+    if (names.length === 0) return
     const { audit, nodes, clock } = ports.services()
     const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, ...runOf(action, made) }
     const addFor = (name: string): Promise<void> =>
       audit.add({ ...entry, name, ...result }).catch((error: unknown) => {
         ports.failed(`the list of actions lacks ${place} on '${name}' by ${identity.name}`, error)
       })
-    await Promise.all(administered(action).map(addFor))
+    await Promise.all(names.map(addFor))
   }
   try {
     const value = await act()
     const { changed, id, task } = value as { readonly changed?: number; readonly id?: string; readonly task?: string }
     const rest = task === undefined ? undefined : ports.services().tasks.restOf(task)
-    await add(defined({ changed }), id)
+    await add(changed === undefined ? {} : { changed }, id)
     // A second entry has the rest of a long action.
     rest?.then(add).catch(() => undefined)
     return value

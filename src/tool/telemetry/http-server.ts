@@ -32,6 +32,9 @@ const IDLE_MS: Millis = 50
 /** How long an answer may take to cross the network. */
 const RESET_MS: Millis = 1_000
 
+/** Ends what a request has left running. All requests share it, because an error with its stack costs as much as a read. */
+const ANSWERED = new TroupeError('CLOSED', 'the request has its answer')
+
 export type Answerer = (request: HttpRequest) => Promise<HttpAnswer>
 
 /** The answers that may take long, such as streams. */
@@ -65,7 +68,7 @@ export class HttpServer {
           const answerer = admitted.has(incoming.socket) ? answer : onSpare(answer)
           const own = new AbortController()
           lasting.add(own)
-          response.once('close', () => lasting.delete(own))
+          response.on('close', () => lasting.delete(own))
           // A failure ends only its request, because the server may share its thread with the application.
           respond(incoming, response, answerer, { target: incoming.url ?? '', lasting: own, budget }).catch(() =>
             response.destroy(),
@@ -136,18 +139,22 @@ export async function respond(
   // The client can hang up while the middleware of an application runs.
   if (response.destroyed) return
   const gone = new AbortController()
-  response.once('close', () => {
-    const reason = new TroupeError('CLOSED', 'the client has closed the connection')
+  response.on('close', () => {
+    const reason = response.writableFinished
+      ? ANSWERED
+      : new TroupeError('CLOSED', 'the client has closed the connection')
     gone.abort(reason)
     lasting.abort(reason)
   })
   // Ignore errors of the response: a broken connection also closes it, and the code handles that.
   response.on('error', () => {})
   const sent = new Body(incoming, budget)
-  const ask = async (): Promise<HttpAnswer> =>
-    answer({
+  const ask = async (): Promise<HttpAnswer> => {
+    const { path, query } = readTarget(target)
+    return answer({
       method: incoming.method ?? '',
-      ...readTarget(target),
+      path,
+      query,
       header: (name) => {
         const bytes = incoming.headers[name]?.toString()
         return bytes && readHeader(name, bytes)
@@ -157,6 +164,7 @@ export async function respond(
       lasting: lasting.signal,
       body: sent.read,
     })
+  }
   const { status, headers, body, undo } = await ask().catch(failureAnswer)
   sent.release()
   // Close the connection after a body that was not read to its end: the rest would be taken for the next request.

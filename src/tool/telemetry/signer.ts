@@ -13,6 +13,7 @@ const SIGNATURE_BYTES = 32
 export function signer(...keys: readonly [Uint8Array, ...Uint8Array[]]): Signer {
   const digest = (key: Uint8Array, text: string): Buffer => createHmac('sha256', key).update(text).digest()
   return {
+    verified: new Map(),
     sign: (text) => digest(keys[0], text).toString('base64url'),
     isSigned: (text, signature) => {
       const given = Buffer.from(signature, 'base64url')

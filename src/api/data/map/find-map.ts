@@ -46,6 +46,8 @@ export interface MeantMaps {
   readonly maps: readonly MapIdentity[]
   /** Whether the caller must refuse the name, although it fits only one map. */
   readonly needsFullName: boolean
+  /** Whether the lookup has found keys in these maps. */
+  readonly hasKeys: boolean
 }
 
 /**
@@ -59,11 +61,11 @@ export async function mapsMeant(lister: MapLister, given: GivenMap, options: Cal
   if (placement?.startsWith('+') === true && placement !== HASH_PLACEMENT && !isRanged(given.name))
     throw new TroupeError('INVALID_ARGUMENT', unknownName('there is no sharding', placement, SHARDINGS))
   const plain = { name: placement === HASH_PLACEMENT ? name : given.name, kind: given.kind ?? 'strong' }
-  const named = { maps: [plain], needsFullName: false }
-  if (placement !== undefined || plain.kind !== 'strong' || (await hasKeys(lister, plain, options))) return named
+  const named = { maps: [plain], needsFullName: false, hasKeys: false }
+  if (placement !== undefined || plain.kind !== 'strong') return named
+  if (await hasKeys(lister, plain, options)) return { ...named, hasKeys: true }
   try {
-    const maps = await namesakesMeant(lister, given, withTimeout(options, LIST_TIMEOUT_MS))
-    return maps.length === 0 ? named : { maps, needsFullName: given.isCleared === true }
+    return (await namesakesMeant(lister, given, withTimeout(options, LIST_TIMEOUT_MS))) ?? named
   } catch (error) {
     if (!isTroupeError(error)) throw error
     given.onUnlisted?.(error)
@@ -71,20 +73,21 @@ export async function mapsMeant(lister: MapLister, given: GivenMap, options: Cal
   }
 }
 
-/** Returns the maps that a short name means in the place of the plain map; none if it means that one. */
+/** Returns the maps that a short name means in the place of the plain map; undefined if it means that one. */
 async function namesakesMeant(
   lister: MapLister,
   { name, kind, isCleared }: GivenMap,
   options: CallOptions,
-): Promise<readonly MapIdentity[]> {
+): Promise<MeantMaps | undefined> {
   const isPlain = (map: MapIdentity): boolean => isSameMap(map, { name, kind: 'strong' })
   const fits = (map: MapIdentity): boolean => shortName(map.name) === name && map.kind === (kind ?? map.kind)
   const listed = (await listedMaps(lister, options)).filter(fits)
   const known =
     listed.length > 0 || isCleared === true ? listed : (await definedMaps(lister, name, options)).filter(fits)
-  if (known.length === 0 || known.some(isPlain)) return []
-  if ((await mapsOf(lister, entryKey('accepted', name), options)).some(isPlain)) return []
-  return known.map((map) => ({ name: map.name, kind: map.kind })).sort((a, b) => (a.name < b.name ? -1 : 1))
+  if (known.length === 0 || known.some(isPlain)) return undefined
+  if ((await mapsOf(lister, entryKey('accepted', name), options)).some(isPlain)) return undefined
+  const maps = known.map((map) => ({ name: map.name, kind: map.kind })).sort((a, b) => (a.name < b.name ? -1 : 1))
+  return { maps, needsFullName: isCleared === true, hasKeys: listed.length > 0 }
 }
 
 /**

@@ -283,7 +283,11 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     return readEvents(this.#parts, (call) => this.#parts.histories().find(this.#definition, call), options)
   }
 
-  receive(options: ReceiveOptions = NO_OPTIONS): AsyncIterable<ReceivedMessage<Value>> {
+  /** @param isWanted only for the HTTP API: asked before a message begins its attempt. If not, the message goes back. */
+  receive(
+    options: ReceiveOptions = NO_OPTIONS,
+    isWanted?: () => boolean | Promise<boolean>,
+  ): AsyncIterable<ReceivedMessage<Value>> {
     refuseUnknownOptions('queue.receive', options, RECEIVE_OPTIONS)
     const {
       signal,
@@ -307,8 +311,12 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     const loop = (unsettled: Unsettled): AsyncIterable<ReceivedMessage<Value>> =>
       mapStream(
         () => new LoopConsumer(this.#parts, this.name, start),
-        (delivered) =>
-          unsettled.isFull ? giveBack(delivered) : this.#received(delivered, { reader, unsettled }, attemptMs),
+        (delivered) => {
+          const take = (isTaken: boolean): Promise<ReceivedMessage<Value> | undefined> | undefined =>
+            isTaken ? this.#received(delivered, { reader, unsettled }, attemptMs) : giveBack(delivered)
+          const wanted = !unsettled.isFull && (isWanted?.() ?? true)
+          return isPromise(wanted) ? wanted.then(take) : take(wanted)
+        },
         orderlyEnd(this.#parts.ending),
       )
     return { [Symbol.asyncIterator]: () => loop(new Unsettled(prefetch))[Symbol.asyncIterator]() }

@@ -4,6 +4,7 @@
  */
 
 import { badArgument, defined } from '../../../base/argument.ts'
+import { setNewest } from '../../../base/collection/set-newest.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { ALL_NAMESPACES, isNamespace } from '../../../contract/convention/namespace.ts'
@@ -15,6 +16,8 @@ export interface Signer {
   sign(text: string): string
   /** Whether a text has this signature. The comparison takes constant time. */
   isSigned(text: string, signature: string): boolean
+  /** The latest tokens whose signatures were right. A change of the secret makes a new signer, which knows none. */
+  readonly verified: Map<string, Identity>
 }
 
 export interface Claims {
@@ -28,6 +31,7 @@ export interface Claims {
 }
 
 const OWNER_MS: Millis = 12 * 3_600_000
+const MOST_VERIFIED = 1_000
 
 /** The claims of a token for which nobody has named grants, such as that in the console's address. */
 export function ownerAt(now: WallMillis): Claims {
@@ -73,6 +77,14 @@ export function makeToken({ name, grants, namespace, until }: Claims, signer: Si
  */
 export function readToken(token: string | undefined, signer: Signer, now: WallMillis): Identity {
   if (token === undefined) throw refused('this request needs a token')
+  const known = signer.verified.get(token)
+  const identity = known ?? verify(token, signer)
+  if (identity.until !== undefined && identity.until <= now) throw refused('the token has expired')
+  if (known === undefined) setNewest(signer.verified, token, identity, MOST_VERIFIED)
+  return identity
+}
+
+function verify(token: string, signer: Signer): Identity {
   const [, text = '', signature = ''] = /^([\w-]+)\.([\w-]+)$/.exec(token) ?? []
   if (!signer.isSigned(text, signature)) throw refused('the token belongs to another cluster, or is incomplete')
   const {
@@ -81,7 +93,6 @@ export function readToken(token: string | undefined, signer: Signer, now: WallMi
     namespace,
     until,
   }: Claims = JSON.parse(atob(text.replaceAll('-', '+').replaceAll('_', '/')))
-  if (until !== undefined && until <= now) throw refused('the token has expired')
   const rights = grants.map(parseGrant)
   return {
     name,

@@ -9,15 +9,15 @@ const SHOWN_LENGTH = 60
 
 /** Reads the target of a request, such as `/api/queue?queue=emails`. */
 export function readTarget(target: string): { readonly path: string; readonly query: URLSearchParams } {
-  const address = `http://host${escaped(target)}`
-  if (target.includes('#') || !URL.canParse(address))
+  const url = target.includes('#') ? null : URL.parse(`http://host${escaped(target)}`)
+  if (url === null)
     throw invalidArgument(`the address must be a path and a query, got '${shortened(target)}': write # as %23`)
-  const { pathname, search } = new URL(address)
-  return { path: decoded(pathname, 'the path'), query: readSearch(search) }
+  const { pathname } = url
+  return { path: pathname.includes('%') ? decoded(pathname, 'the path') : pathname, query: readSearch(url.search) }
 }
 
 export function readSearch(search: string): URLSearchParams {
-  for (const [bytes] of search.matchAll(ESCAPED_BYTES)) decoded(bytes, 'the query')
+  for (const bytes of search.match(ESCAPED_BYTES) ?? []) decoded(bytes, 'the query')
   return new URLSearchParams(search)
 }
 

@@ -41,7 +41,7 @@ export const CLUSTER_ROUTES: Routes = {
     answer: ({ ports }, { query: { get }, read, lasting }) => {
       if (get.length > MOST_LIVE)
         throw invalidArgument(`a stream may have at most ${MOST_LIVE} times \`get\`, got ${get.length}`)
-      return follow(get, read, ports, lasting)
+      return follow(get, read, ports, lasting())
     },
   }),
   'GET /api/audit': route({

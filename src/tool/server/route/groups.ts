@@ -5,7 +5,7 @@ import { badArgument, defined } from '../../../base/argument.ts'
 import { ignoring, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Position } from '../../../contract/contract.ts'
-import { existingTopic, notFound, TOPIC } from '../../operation/dataset.ts'
+import { notFound, TOPIC } from '../../operation/dataset.ts'
 import { type Field, field, integer, optionalText, required, text, type ValuesOf } from '../../operation/field.ts'
 import { GROUP_NAME, RESET_GROUP } from '../../operation/topics.ts'
 import type { BatchAnswer } from '../schema/answer/topics.ts'
@@ -96,9 +96,9 @@ function placeOf({ namespace }: Services, { topic, group }: ValuesOf<typeof GROU
 
 /** The topic must exist, because its first use would fix the number of its partitions. */
 async function join(services: Services, call: Receiving): Promise<string> {
-  const { troupe, holdings, ports } = services
+  const { holdings, ports } = services
   const { group, limit, from, lease } = call.query
-  const topic = await existingTopic(troupe, call.query.topic, call.options)
+  const topic = await services.topics.existing(call.query.topic, call.options)
   if (holdings.count(HttpGroupMember) >= MOST_MEMBERS)
     throw new TroupeError(
       'OVERLOADED',
@@ -108,7 +108,7 @@ async function join(services: Services, call: Receiving): Promise<string> {
     topic.subscribe({ group, batch: limit, signal, ...defined({ from }) }),
   )
   const member = holdings.add(joined, lease)
-  call.undo = () => holdings.release(member)
+  call.ifLost(() => holdings.release(member))
   return member
 }
 
@@ -118,7 +118,7 @@ async function receive(services: Services, call: Receiving, member: string, end:
   const [wait, { lease }] = [Math.max(0, Math.ceil(end - clock.now())), query]
   const [node, asked] = [nodeOf(member), { member, place: placeOf(services, query) }]
   const polled = nodes.askNode(node, 'nextBatch', { ...asked, wait, lease }, wait)
-  const offered = await waitAtMost(ports, wait + COMMIT_MS, polled, lasting)
+  const offered = await waitAtMost(ports, wait + COMMIT_MS, polled, lasting())
   if (offered === undefined) return { member, records: [] }
   const { batch, pieces } = offered
   const decoder = new TextDecoder()

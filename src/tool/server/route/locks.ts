@@ -33,10 +33,10 @@ export const LOCK_ROUTES: Routes = {
     query: { lock: LOCK, ttl: TTL, wait: waitField('How long to wait.', 0, 0) },
     answer: async (services, call) => {
       const { lock: name, ttl, wait } = call.query
-      const how = wait === 0 ? { wait: false, signal: call.options.signal } : { timeout: wait, signal: call.lasting }
+      const how = wait === 0 ? { wait: false, signal: call.options.signal } : { timeout: wait, signal: call.lasting() }
       const lock = await services.troupe.lock(name, { ...how, value: 'HTTP API' })
       const receipt = services.holdings.add(new HeldLock(lock, placeIn(services.namespace, 'lock', name)), ttl)
-      call.undo = () => services.holdings.release(receipt)
+      call.ifLost(() => services.holdings.release(receipt))
       return { receipt, token: `${lock.token}`, until: services.clock.wallTime() + ttl }
     },
   }),

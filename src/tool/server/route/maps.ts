@@ -116,7 +116,7 @@ export const MAP_ROUTES: Routes = {
     }),
   }),
   'POST /api/map/clear': routeOf(CLEAR_MAP, onMap('admin', { isCleared: true }), {
-    answer: async ({ perform }) => ({ changed: await perform() }),
+    answer: async ({ perform }, { mapNames }) => ({ changed: await perform().finally(() => mapNames.forget()) }),
   }),
   'GET /api/watch': routeOf(WATCH_MAP, onMap('read'), {
     note: 'The stream begins now, or after the event in the header `Last-Event-ID`.',
@@ -125,7 +125,7 @@ export const MAP_ROUTES: Routes = {
       const { subject: map, perform } = call
       const { prefix = '', payloads, resume } = call.query
       if (!resume && call.header('last-event-id') === undefined)
-        return changes(perform({ signal: call.lasting }), payloads)
+        return changes(perform({ signal: call.lasting() }), payloads)
       const stream = [map.name, prefix]
       return resumed(services, call, {
         handle: map,

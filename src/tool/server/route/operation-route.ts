@@ -23,7 +23,7 @@ interface Facts<Query, Body, Use, Answer> extends Pick<Route, 'isAction'> {
   readonly answer: (use: Use, services: Services) => Answer | Promise<Answer>
 }
 
-type Use<Query, Body, Subject, Act> = Omit<Call<Query, Body>, 'undo'> & Readonly<{ subject: Subject; perform: Act }>
+type Use<Query, Body, Subject, Act> = Call<Query, Body> & Readonly<{ subject: Subject; perform: Act }>
 
 export function routeOf<
   Subject,
@@ -55,7 +55,8 @@ export function routeOf<
     answer: async (services, given) => {
       const call = given as Call<ValuesOf<Names> & Input & ValuesOf<Query>, Body>
       const subject = await target.open(services, call)
-      return answer({ ...call, subject, perform: performer(operation, subject, given.query, call.options) }, services)
+      const perform = performer(operation, subject, given.query, call.options)
+      return answer(Object.assign(call, { subject, perform }), services)
     },
   })
 }

@@ -3,11 +3,11 @@
 import { defined } from '../../../base/argument.ts'
 import { dueTimeOf } from '../../../contract/convention/schedule.ts'
 import { FIRING_HEADER } from '../../../contract/model/rules.ts'
-import { QUEUE, queueNamed } from '../../operation/dataset.ts'
+import { QUEUE } from '../../operation/dataset.ts'
 import { integer, optionalText } from '../../operation/field.ts'
 import type { ReceivedItem } from '../schema/answer/work.ts'
 import { toJson } from '../schema/json-value.ts'
-import { type ClientMessage, receiveMessages } from '../service/reception.ts'
+import type { ClientMessage } from '../service/reception.ts'
 import { type Routes, route } from './route.ts'
 import { leaseField, waitField } from './wait.ts'
 
@@ -23,17 +23,17 @@ export const RECEIVE_ROUTES: Routes = {
       consumer: optionalText('The name of the receiver in the statistics of the queue.'),
     },
     answer: async (services, call) => {
-      const { queue, consumer = 'http', ...how } = call.query
-      const taken = await receiveMessages(services, queueNamed(queue), {
+      const { consumer = 'http', ...how } = call.query
+      const taken = await services.receivers.receive(services.troupe, services.namespace, {
         ...how,
         consumer,
         signal: call.options.signal,
-        lasting: call.lasting,
+        lasting: call.lasting(),
       })
       const receipts = taken.map((reception) => services.holdings.add(reception, how.lease))
-      call.undo = () => {
+      call.ifLost(() => {
         for (const receipt of receipts) services.holdings.release(receipt)
-      }
+      })
       const until = services.clock.wallTime() + how.lease
       return { messages: taken.map((reception, at) => receivedItem(reception, receipts[at] ?? '', until)) }
     },

@@ -23,7 +23,7 @@ export const RESULT_ROUTES: Routes = {
     answer: ({ troupe }, { query, body, header, lasting }) =>
       troupe
         .queue(queueNamed(query.queue))
-        .request(sentValue(body), { ...sentOptions(body, header), timeout: query.wait, signal: lasting })
+        .request(sentValue(body), { ...sentOptions(body, header), timeout: query.wait, signal: lasting() })
         .then(replyAnswer, (error: unknown) => {
           const id = isTroupeError(error, 'OUTCOME_UNKNOWN') ? error.details.message : undefined
           if (typeof id !== 'string') throw error
@@ -50,7 +50,7 @@ export const RESULT_ROUTES: Routes = {
           return {
             id,
             state: 'done' as const,
-            ...replyAnswer(await queue.result(id, { timeout: query.wait, signal: lasting })),
+            ...replyAnswer(await queue.result(id, { timeout: query.wait, signal: lasting() })),
           }
         } catch (error) {
           if (!isTroupeError(error, 'TIMEOUT', 'DEAD_LETTER')) throw error

@@ -31,7 +31,7 @@ interface Source<Item> {
 /** Resolves when the stream stands, so that a failure before that gets a status. */
 export async function resumed<Item>(
   { ports, troupe }: Services,
-  { query, header, options, lasting }: Omit<Call<{ readonly payloads: boolean }>, 'undo'>,
+  { query, header, options, lasting }: Call<{ readonly payloads: boolean }>,
   { handle, stream, follow, show }: Source<Item>,
 ): Promise<AsyncIterable<PlacedEvent>> {
   const waiting: PlacedEvent[] = []
@@ -58,7 +58,7 @@ export async function resumed<Item>(
   const standing = new Promise<void>((open, refuse) => {
     const client: Follower = {
       lastId: header('last-event-id') ?? '',
-      signal: lasting,
+      signal: lasting(),
       open,
       reset: (reason, id) => {
         add(new PlacedEvent({ reason }, id, 'reset'))
@@ -70,10 +70,10 @@ export async function resumed<Item>(
         })
         add(new PlacedEvent(dataOf(item as Item), id))
         open()
-        return orAborted(room, lasting)
+        return orAborted(room, lasting())
       },
     }
-    const followed = streamIds(storageOf(troupe), stream, lasting).then((ids) =>
+    const followed = streamIds(storageOf(troupe), stream, lasting()).then((ids) =>
       followWithIds({ handle, keys: stream, follow }, client, ids),
     )
     followed.then(

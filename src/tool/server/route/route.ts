@@ -41,8 +41,8 @@ export interface Call<Query, Body = undefined> {
   readonly header: HttpRequest['header']
   /** Options that end the calls of the cluster when the client hangs up, or before a proxy does. */
   readonly options: CallOptions & { readonly signal: AbortSignal }
-  /** Also aborts when the server is about to close, as {@link HttpRequest.lasting} does. */
-  readonly lasting: AbortSignal
+  /** Returns the signal for a long wait. It also aborts when the server is about to close, or the token ends. */
+  readonly lasting: () => AbortSignal
   /**
    * Reads another `GET` route by its address relative to `/api/`. Resolves with a `Failure` if that route has failed.
    */
@@ -50,7 +50,7 @@ export interface Call<Query, Body = undefined> {
   /** Whether the token of the request has this right on a dataset. */
   readonly may: (right: Right, kind: Kind, name: string) => boolean
   /** Sets a function that runs if the answer does not reach the client. */
-  undo: (() => void) | undefined
+  readonly ifLost: (undo: () => void) => void
 }
 
 /** Reads the body of a request, whose size was checked before. */
@@ -81,13 +81,15 @@ export interface Route<Answer = unknown>
 
 /** A request with the rights of its token. */
 export interface Asked {
-  readonly request: Pick<HttpRequest, 'query' | 'signal' | 'lasting' | 'header' | 'body'>
+  readonly request: Pick<HttpRequest, 'query' | 'signal' | 'header' | 'body'>
+  /** See {@link Call.lasting}. */
+  readonly lasting: () => AbortSignal
   readonly grants: readonly Grant[]
   /** How long the answer to this request may take. */
   readonly timeout?: Millis
   /** See {@link Call.read}. */
   readonly read: (get: string) => Promise<unknown>
-  /** See {@link Call.undo}. */
+  /** See {@link Call.ifLost}. */
   undo?: (() => void) | undefined
   /** The rights that the body needs, as soon as it is read. */
   needs?: readonly Need[]
@@ -121,10 +123,10 @@ export function route<Query extends Fields, Answer, Body = undefined>(
         body: body as Body,
         header: request.header,
         options: { signal, timeout },
-        lasting: request.lasting,
+        lasting: asked.lasting,
         read: asked.read,
         may: (right, kind, name) => isGranted(grants, { right, kind, name }),
-        set undo(undo: (() => void) | undefined) {
+        ifLost: (undo) => {
           asked.undo = undo
         },
       })

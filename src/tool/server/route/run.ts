@@ -70,8 +70,8 @@ export const RUN_ROUTES: Routes = {
     },
     answer: async ({ perform, subject: { run }, query: { wait, payloads }, options, lasting }) => {
       if (wait > 0) {
-        await awaitEnd(run, { timeout: wait, signal: lasting })
-        lasting.throwIfAborted()
+        await awaitEnd(run, { timeout: wait, signal: lasting() })
+        lasting().throwIfAborted()
       }
       const answer = runAnswer(await perform(), payloads)
       return payloads && answer.state === 'completed'
@@ -105,9 +105,9 @@ export const RUN_ROUTES: Routes = {
     note: 'The header `Last-Event-ID` replaces `from`. The last event is `end`, with the `state` of the run.',
     answer: async ({ perform, subject: { run }, query, header, options, lasting }, { troupe }) => {
       await existingRun(query.workflow, run, options)
-      const ids = await streamIds(storageOf(troupe), ['run', query.workflow, run.id], lasting)
+      const ids = await streamIds(storageOf(troupe), ['run', query.workflow, run.id], lasting())
       const from = offsetAfter(ids, header('last-event-id')) ?? query.from
-      return streamEvents(run, perform({ from, signal: lasting }), ids, lasting)
+      return streamEvents(run, perform({ from, signal: lasting() }), ids, lasting())
     },
   }),
   'POST /api/run/update': routeOf(UPDATE_RUN, onRun('write'), {

@@ -37,8 +37,9 @@ interface Checked<Answer> {
 
 const PUBLISHER: Target<{ readonly topic: typeof TOPIC }, Pick<TroupeTopic<unknown>, 'publish'>> = {
   ...onTopic('write'),
-  open: ({ troupe, publisher }, { query, options }) => ({
-    publish: (value, how) => publisher.use(query.topic, options, (topic) => troupe.topic(topic).publish(value, how)),
+  open: ({ troupe, topics }, { query, options }) => ({
+    publish: (value, how) =>
+      topics.use(options, async (find) => troupe.topic(await find(query.topic)).publish(value, how)),
   }),
 }
 
@@ -79,9 +80,10 @@ export const SEND_ROUTES: Routes = {
     access: TO_TOPIC,
     query: { topic: TOPIC },
     body: (json) => readEach('records', members<'POST /api/records/publish'>('records')(json).records, readRecord),
-    answer: async ({ troupe, publisher }, { query, body, header, options }) => {
+    answer: async ({ troupe, topics }, { query, body, header, options }) => {
       if (body.length === 0) return { items: [] }
-      const items = await publisher.use(query.topic, options, (definition) => {
+      const items = await topics.use(options, async (find) => {
+        const definition = await find(query.topic)
         const topic = troupe.topic(definition)
         const checked = readEach('records', body, (record) => {
           const [value, how] = [sentValue(record, 'a record'), { ...sentOptions(record, header), ...options }]

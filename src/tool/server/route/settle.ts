@@ -13,6 +13,7 @@ import { nodeOf, placeIn, type Settlement } from '../service/holdings.ts'
 import { meantMap } from '../service/map-handle.ts'
 import { COMMIT_MS } from '../service/peer-servers.ts'
 import type { Services } from '../service/services.ts'
+import type { TopicFinder } from '../service/topic-names.ts'
 import { findDatasets, type MapFinder } from '../service/transaction.ts'
 import { needsOf, type Plan, readPlan } from '../service/transaction-plan.ts'
 import { readEach } from './batch.ts'
@@ -127,26 +128,23 @@ function inOrder(settle: (read: Read) => Promise<unknown>): (read: Read) => Prom
   }
 }
 
-/** Returns a function that passes a settlement to the server that holds its message. It looks each name up once. */
+/** Returns a function that passes a settlement to the server that holds its message. */
 function settler(services: Services, { query, header, options, may }: SettleCall): (read: Read) => Promise<unknown> {
-  const { troupe, nodes, namespace } = services
+  const { topics, nodes, namespace } = services
   const place = placeIn(namespace, 'queue', query.queue)
-  const maps = new Map<string, ReturnType<MapFinder>>()
-  const findMap: MapFinder = (map, rights, needsTtl) => {
-    const asked = `${needsTtl} ${map}`
-    return maps.getOrInsertComputed(asked, () =>
-      meantMap(services, { query: { map }, options, may, needsTtl }, ...rights),
-    )
-  }
-  let topics: ReturnType<typeof troupe.cluster.topics> | undefined
-  const lister = { cluster: { topics: () => (topics ??= troupe.cluster.topics(options)) } }
-  return async ({ settlement, plan }) => {
-    const changes = plan && {
-      plan: tracedPlan(plan, header),
-      datasets: await findDatasets(lister, plan, findMap, options),
+  const findMap: MapFinder = (map, rights, needsTtl) =>
+    meantMap(services, { query: { map }, options, may, needsTtl }, ...rights)
+  return ({ settlement, plan }) => {
+    const node = nodeOf(settlement.receipt)
+    const settle = async (findTopic: TopicFinder): Promise<unknown> => {
+      const changes = plan && {
+        plan: tracedPlan(plan, header),
+        datasets: await findDatasets(plan, { findMap, findTopic }),
+      }
+      const whole = { ...settlement, ...(changes && { changes }), place }
+      CODEC.encode(whole, SETTLEMENT_LIMIT_BYTES)
+      return nodes.askNode(node, 'settle', whole, COMMIT_MS)
     }
-    const whole = { ...settlement, ...defined({ changes }), place }
-    CODEC.encode(whole, SETTLEMENT_LIMIT_BYTES)
-    return nodes.askNode(nodeOf(settlement.receipt), 'settle', whole, COMMIT_MS)
+    return node === nodes.self ? topics.use(options, settle) : settle((name) => topics.find(name, options))
   }
 }

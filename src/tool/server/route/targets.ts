@@ -6,7 +6,7 @@ import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import type { TroupeTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { defined } from '../../../base/argument.ts'
-import { existingTopic, KIND, MAP, QUEUE, queueNamed, TOPIC } from '../../operation/dataset.ts'
+import { KIND, MAP, QUEUE, queueNamed, TOPIC } from '../../operation/dataset.ts'
 import type { Field } from '../../operation/field.ts'
 import type { AnyMap } from '../../operation/maps.ts'
 import type { Kind, Right } from '../access/grant.ts'
@@ -37,8 +37,8 @@ export function onMap(right: Right, { alsoReads, open = handleOf, ...use }: MapU
   return {
     access: { right, kind: 'map', name: 'map', ...defined({ alsoReads }) },
     query: { map: MAP, kind: KIND },
-    open: async (services, call) =>
-      open(services.troupe, await meantMap(services, { ...call, ...use }, ...rights)) as AnyMap,
+    open: async (services, { query, options, may }) =>
+      open(services.troupe, await meantMap(services, { query, options, may, ...use }, ...rights)) as AnyMap,
   }
 }
 
@@ -54,6 +54,6 @@ export function onTopic(right: Right): Target<By<'topic'>, TroupeTopic<unknown>>
   return {
     access: { right, kind: 'topic', name: 'topic' },
     query: { topic: TOPIC },
-    open: ({ troupe }, { query, options }) => existingTopic(troupe, query.topic, options),
+    open: ({ topics }, { query, options }) => topics.existing(query.topic, options),
   }
 }

@@ -84,7 +84,7 @@ interface Range {
 /** Does one portion of an action. With `background`, a task does all of them. */
 export function inPortions(
   { tasks, namespace }: Services,
-  { query, options }: Omit<Call<Range & { readonly queue: string; readonly background: boolean }>, 'undo'>,
+  { query, options }: Call<Range & { readonly queue: string; readonly background: boolean }>,
   action: TaskItem['action'],
   change: (range: Range, options: CallOptions) => Promise<ChangedSome>,
 ): Promise<ChangedSome> {

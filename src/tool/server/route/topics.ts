@@ -4,7 +4,7 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { defined } from '../../../base/argument.ts'
 import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../../contract/contract.ts'
 import { recordsBehind } from '../../../contract/convention/topic.ts'
-import { definitionOf, existingTopic, PAYLOADS, TOPIC } from '../../operation/dataset.ts'
+import { definitionOf, PAYLOADS, TOPIC } from '../../operation/dataset.ts'
 import { integer } from '../../operation/field.ts'
 import { DELETE_GROUP, DELETE_TOPIC, LIST_GROUPS, LIST_TOPICS } from '../../operation/topics.ts'
 import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../schema/answer/topics.ts'
@@ -37,9 +37,9 @@ export const TOPIC_ROUTES: Routes = {
   }),
   'POST /api/topic/delete': routeOf(DELETE_TOPIC, onTopic('admin'), {
     note: 'Its groups must have no members.',
-    answer: async ({ perform, query }, { publisher }) => {
+    answer: async ({ perform, query }, { topics }) => {
       await perform()
-      publisher.forget(query.topic)
+      topics.forget(query.topic)
       return { changed: 1 }
     },
   }),
@@ -52,7 +52,7 @@ export const TOPIC_ROUTES: Routes = {
     access: { right: 'read', kind: 'topic', name: 'topic' },
     query: { topic: TOPIC, from: FROM, payloads: PAYLOADS },
     answer: async (services, call) => {
-      const topic = await existingTopic(services.troupe, call.query.topic, call.options)
+      const topic = await services.topics.existing(call.query.topic, call.options)
       return resumed(services, call, {
         handle: topic,
         stream: [topic.name],
@@ -72,9 +72,9 @@ export const TOPIC_ROUTES: Routes = {
       valueLimit: VALUE_LIMIT,
       payloads: PAYLOADS,
     },
-    answer: async ({ troupe }, { query, options }) => {
+    answer: async ({ topics }, { query, options }) => {
       const { partition, offset, limit, payloads } = query
-      const topic = await existingTopic(troupe, query.topic, options)
+      const topic = await topics.existing(query.topic, options)
       return pageOf(recordsOf(topic, { ...options, partition, from: BigInt(offset) }), {
         limit,
         itemOf: (record) => recordItem(record, payloads, query.valueLimit),

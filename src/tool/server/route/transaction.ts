@@ -16,7 +16,9 @@ export const TRANSACTION_ROUTES: Routes = {
     answer: (services, { body, header, options, may }) => {
       const findMap: MapFinder = (map, rights, needsTtl) =>
         meantMap(services, { query: { map }, options, may, needsTtl }, ...rights)
-      return runPlan(services.troupe, tracedPlan(body, header), findMap, options)
+      return services.topics.use(options, (findTopic) =>
+        runPlan(services.troupe, tracedPlan(body, header), { findMap, findTopic }, options),
+      )
     },
   }),
 }

@@ -78,16 +78,13 @@ async function warningOf(services: Services, { request, grants }: Asked, kind: K
 }
 
 async function namesOf(
-  { troupe, recentMaps }: Services,
+  { troupe, mapNames }: Services,
   { kind, name }: { readonly kind: Kind; readonly name: string },
   options: CallOptions,
 ): Promise<readonly string[]> {
   if (kind === 'queue') return (await troupe.cluster.queues(options)).map((queue) => queue.name)
   if (kind === 'map')
-    return (await recentMaps.listerOf(shortName(name)).cluster.maps(options)).flatMap((map) => [
-      shortName(map.name),
-      map.name,
-    ])
+    return (await mapNames.list(shortName(name), options)).flatMap((map) => [shortName(map.name), map.name])
   const [one] = await troupe.workflows.summary({ ...options, workflow: name, limit: 0 })
   if (one !== undefined && one.programs > 0) return [name]
   return (await troupe.workflows.summary({ ...options, limit: 0 })).map(({ workflow }) => workflow)

@@ -70,7 +70,7 @@ export const WORKFLOW_ROUTES: Routes = {
   'GET /api/runs/watch': routeOf(WATCH_RUNS, onTroupe('read', 'workflow'), {
     query: { payloads: PAYLOADS },
     answer: ({ perform, query, lasting, may }) =>
-      changes(perform({ signal: lasting }), query.payloads, (workflow) => may('read', 'workflow', workflow)),
+      changes(perform({ signal: lasting() }), query.payloads, (workflow) => may('read', 'workflow', workflow)),
   }),
   'POST /api/runs/cancel': byLabel(CANCEL_RUNS),
   'POST /api/runs/kill': byLabel(KILL_RUNS),
@@ -95,7 +95,7 @@ function byLabel(operation: RunsOrder, own: Fields = {}): Route<DeletedRunsAnswe
         const all = await troupe.workflows.summary({ ...options, limit: 0 })
         if (!all.every(({ workflow }) => may('admin', 'workflow', workflow))) throw new MissingGrants(['admin:cluster'])
       }
-      return query.background ? retryInBackground(services, query.workflow, perform) : perform({ signal: lasting })
+      return query.background ? retryInBackground(services, query.workflow, perform) : perform({ signal: lasting() })
     },
   })
 }

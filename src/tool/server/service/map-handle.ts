@@ -1,15 +1,16 @@
 /** Finds the map that a request names, and opens it, whatever its kind. */
 
-import type { KnownMap, MapIdentity, MapKind } from '../../../api/data/map/catalogue.ts'
+import { isSameMap, type KnownMap, type MapIdentity, type MapKind } from '../../../api/data/map/catalogue.ts'
 import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
 import { type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { invalidArgument } from '../../../base/argument.ts'
 import { ignoring, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { Right } from '../access/grant.ts'
+import type { Resolved } from './map-names.ts'
 import type { Services } from './services.ts'
 
-type MapServices = Pick<Services, 'troupe' | 'recentMaps'>
+type MapServices = Pick<Services, 'troupe' | 'mapNames'>
 
 export interface MapCall {
   readonly query: { readonly map: string; readonly kind?: MapKind | undefined; readonly ttl?: unknown }
@@ -27,13 +28,16 @@ export interface MapCall {
  * @param rights the rights that the request needs. The server has checked them only for the name as it was given.
  */
 export async function meantMap(
-  { troupe, recentMaps }: MapServices,
+  { troupe, mapNames }: MapServices,
   { query, options, may, isCleared, needsTtl = query.ttl === undefined }: MapCall,
   ...rights: readonly Right[]
 ): Promise<KnownMap> {
   const { map: name, kind } = query
   const isOpen = (map: MapIdentity, needed: Right): boolean => name.startsWith(map.name) || may(needed, 'map', map.name)
-  const { maps, needsFullName } = await mapsMeant(recentMaps.listerOf(name), { name, kind, isCleared }, options)
+  const [given, isWritten] = [{ name, kind, isCleared }, rights.includes('write')]
+  const isFull = name.includes('@') || (kind ?? 'strong') !== 'strong'
+  const { maps, needsFullName, definitions }: Resolved =
+    isFull && !isWritten ? await mapsMeant(troupe, given, options) : await mapNames.resolve(given, options)
   // A token learns nothing about the maps on which it has no right.
   const known = maps.filter((one) => isOpen(one, 'read') || rights.some((right) => isOpen(one, right)))
   const [map = { name, kind: kind ?? 'strong' }, another] = known
@@ -49,7 +53,9 @@ export async function meantMap(
       'FORBIDDEN',
       `'${name}' means '${map.name}', so the token needs --grant ${missing}:map:${map.name}`,
     )
-  return rights.includes('write') ? withLifetime(troupe, map, options, needsTtl) : map
+  if (!isWritten) return map
+  if (definitions === undefined) return withLifetime(troupe, map, options, needsTtl)
+  return definitions.find((one) => isSameMap(one, map)) ?? map
 }
 
 /** Reads a key. Tries the plain map first: if that has the key, the name means it, and no other shard is asked. */

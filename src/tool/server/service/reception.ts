@@ -1,31 +1,22 @@
-/** Takes messages of a queue for a client that settles them later. */
+/** Settles the messages that clients have received. */
 
-import { waitAtMost } from '../../../api/data/waiting.ts'
-import type { AcknowledgeOptions, ReceivedMessage, TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
-import type { QueueDefinition } from '../../../api/message/queue.ts'
+import type { AcknowledgeOptions, ReceivedMessage } from '../../../api/message/queue/troupe-queue.ts'
 import { isKeyConflict } from '../../../api/message/settlement.ts'
 import { defined } from '../../../base/argument.ts'
 import { RETRY_HEADER } from '../../../base/binary/headers.ts'
 import { checkedDuration } from '../../../base/duration.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
-import { allEnded } from '../../../call/steps.ts'
 import { backoffOf } from '../../../contract/convention/attempts.ts'
 import { fromJson } from '../schema/json-value.ts'
-import { type Held, placeIn, type Settlement } from './holdings.ts'
-import type { Services } from './services.ts'
+import type { Held, Settlement } from './holdings.ts'
 import { addChanges } from './transaction.ts'
-
-/** How long a request waits for further messages after the first one. */
-const LINGER_MS: Millis = 20
-/** How long the delivery of a waiting message may take, even if the client does not want to wait. */
-const DELIVERY_MS: Millis = 1_000
 
 /**
  * How much longer than its client the server holds a message, so that it can report the failed attempt. A lease that
  * ends in the server gives the message back without counting the attempt.
  */
-const GRACE_MS: Millis = 2_000
+export const GRACE_MS: Millis = 2_000
 
 /** How long an acknowledgement waits for keys that a transaction holds, and how often it tries. */
 const CONFLICT_MS: Millis = 1_000
@@ -38,17 +29,12 @@ const EXPIRED = {
   message: 'the HTTP client did not settle the message within its lease',
 }
 
-type Next = IteratorResult<ReceivedMessage<unknown>, unknown>
-
-export interface ReceptionOptions {
-  readonly wait: Millis
-  readonly limit: number
-  readonly lease: Millis
-  readonly consumer: string
-  /** Aborts when the client that receives the messages hangs up. */
-  readonly signal: AbortSignal
-  /** Ends the wait. */
-  readonly lasting: AbortSignal
+/** The consumer through which a message has come. */
+export interface Holder {
+  /** Takes no more messages. */
+  drain(): Promise<void>
+  /** Called when the client no longer has the message, perhaps repeatedly. */
+  leave(message: ReceivedMessage<unknown>): void
 }
 
 /** A message that a client of the HTTP API has received and not settled. */
@@ -56,29 +42,28 @@ export class ClientMessage implements Held {
   readonly place: string
   readonly message: ReceivedMessage<unknown>
   readonly #ports: TimePorts
-  readonly #over: () => void
+  readonly #holder: Holder
 
-  /** @param over called when the client no longer has the message, perhaps repeatedly */
-  constructor(place: string, message: ReceivedMessage<unknown>, ports: TimePorts, over: () => void) {
+  constructor(place: string, message: ReceivedMessage<unknown>, ports: TimePorts, holder: Holder) {
     this.#ports = ports
     this.place = place
     this.message = message
-    this.#over = over
-    message.signal.addEventListener('abort', over, { once: true })
+    this.#holder = holder
+    message.signal.addEventListener('abort', () => void this.#abandon(async () => {}), { once: true })
   }
 
   get lost(): AbortSignal {
     return this.message.signal
   }
 
-  async release(): Promise<void> {
-    await this.message.release().finally(this.#over)
+  release(): Promise<void> {
+    return this.#abandon(() => this.message.release())
   }
 
   /** Counts the attempt as failed. Otherwise a message that crashes its receivers would never become a dead letter. */
-  async expire(): Promise<void> {
+  expire(): Promise<void> {
     const { headers, attempt } = this.message
-    await this.message.retry(EXPIRED, { delay: backoffOf(headers[RETRY_HEADER], attempt) ?? 0 }).finally(this.#over)
+    return this.#abandon(() => this.message.retry(EXPIRED, { delay: backoffOf(headers[RETRY_HEADER], attempt) ?? 0 }))
   }
 
   async settle(settlement: Omit<Settlement, 'receipt'>): Promise<Millis> {
@@ -92,12 +77,19 @@ export class ClientMessage implements Held {
     }
     const reason = settlement.error ?? 'the client gave no reason'
     const error = typeof reason === 'string' ? { message: reason } : reason
+    if (outcome === 'release') void this.#holder.drain()
     if (outcome === 'acknowledge') await this.#acknowledge(settlement)
     else if (outcome === 'release') await message.release()
     else if (outcome === 'reject') await message.reject(error)
     else await message.retry(error, defined({ delay }))
-    this.#over()
+    this.#holder.leave(message)
     return 0
+  }
+
+  /** Drains the consumer first, because the message must go to another worker. */
+  async #abandon(settle: () => Promise<void>): Promise<void> {
+    void this.#holder.drain()
+    await settle().finally(() => this.#holder.leave(this.message))
   }
 
   /** The changes have no conditions, so a conflict comes from another transaction, and passes. */
@@ -115,60 +107,4 @@ export class ClientMessage implements Held {
       }
     }
   }
-}
-
-/**
- * Receives messages for a client. Returns an empty list if no message comes in time. Rejects with the signal's reason
- * when the client hangs up.
- */
-export async function receiveMessages(
-  { troupe, ports, namespace }: Pick<Services, 'troupe' | 'ports' | 'namespace'>,
-  queue: QueueDefinition<unknown>,
-  { wait, limit, lease, consumer, signal, lasting }: ReceptionOptions,
-): Promise<readonly ClientMessage[]> {
-  const draining = new AbortController()
-  const source = troupe.queue(queue).receive({ prefetch: limit, consumer, draining: draining.signal })
-  const messages = source[Symbol.asyncIterator]()
-  const taken: ClientMessage[] = []
-  const open = new Set<ReceivedMessage<unknown>>()
-  // Leave the loop over the queue open: its end would give back the messages that the client still has.
-  const close = (message: ReceivedMessage<unknown>): void => {
-    if (open.delete(message) && open.size === 0) messages.return?.().catch(() => undefined)
-  }
-  try {
-    let next = messages.next()
-    while (taken.length < limit) {
-      let result = await waitAtMost(ports, taken.length === 0 ? wait : LINGER_MS, next, lasting)
-      if (result === undefined && taken.length === 0 && wait < DELIVERY_MS)
-        result = await waitAtMost(ports, await deliveryTime(troupe.queue(queue), lasting), next, lasting)
-      if (result === undefined || result.done === true) break
-      const { value } = result
-      open.add(value)
-      taken.push(new ClientMessage(placeIn(namespace, 'queue', queue.name), value, ports, () => close(value)))
-      next = messages.next()
-    }
-    draining.abort()
-    giveBack(next, messages).catch(() => undefined)
-    if (taken.length === 0 || signal.aborted) {
-      await messages.return?.()
-      signal.throwIfAborted()
-      return []
-    }
-    await allEnded(taken.map(({ message }) => message.extend(lease + GRACE_MS)))
-    return taken
-  } catch (error) {
-    await Promise.allSettled(taken.map((reception) => reception.release()))
-    throw error
-  }
-}
-
-/** Returns how much longer a short poll waits, so that it does not miss a message that is on its way. */
-async function deliveryTime(queue: Pick<TroupeQueue<unknown>, 'stats'>, signal: AbortSignal): Promise<Millis> {
-  const stats = await queue.stats({ signal, timeout: DELIVERY_MS }).catch(() => undefined)
-  return stats !== undefined && stats.waiting > (stats.held ?? 0) && !stats.isPaused ? DELIVERY_MS : LINGER_MS
-}
-
-/** Gives back messages that were on their way when the request ended, so that other receivers get them at once. */
-async function giveBack(next: Promise<Next>, messages: AsyncIterator<ReceivedMessage<unknown>>): Promise<void> {
-  for (let result = await next; result.done !== true; result = await messages.next()) await result.value.release()
 }

@@ -14,11 +14,12 @@ import { Histories } from '../workflow/histories.ts'
 import { Audit } from './audit.ts'
 import { memberAnswers } from './group-member.ts'
 import { Holdings } from './holdings.ts'
+import { MapNames } from './map-names.ts'
 import { Overview } from './overview.ts'
 import { PeerServers, type SeriesQuery, type Settling } from './peer-servers.ts'
-import { RecordPublisher } from './publisher.ts'
-import { RecentMaps } from './recent-maps.ts'
+import { Receivers } from './receivers.ts'
 import { Tasks } from './tasks.ts'
+import { TopicNames } from './topic-names.ts'
 import { traceAnswers } from './trace-pages.ts'
 import { Traces } from './traces.ts'
 
@@ -43,10 +44,11 @@ export interface Services {
   readonly nodes: PeerServers
   /** The messages and locks that clients of this HTTP server hold. */
   readonly holdings: Holdings
+  readonly receivers: Receivers
   /** The long actions that this server runs. */
   readonly tasks: Tasks
-  readonly publisher: RecordPublisher
-  readonly recentMaps: RecentMaps
+  readonly topics: TopicNames
+  readonly mapNames: MapNames
   readonly histories: Histories
   readonly audit: Audit
   readonly overview: Overview
@@ -122,7 +124,6 @@ export async function openServices(
       ? []
       : (await troupe.cluster.status(options)).members.map(({ node }) => node)
   const traces = new Traces(store, nodes, engine?.lacks.includes('nodes') === true ? undefined : troupe)
-  const publisher = new RecordPublisher(troupe, clock)
   const known = new Map<string, Services>()
   const services: Services = {
     ports,
@@ -133,9 +134,10 @@ export async function openServices(
     namespace: '',
     nodes,
     holdings,
+    receivers: new Receivers(ports, () => health().state === 'stopping'),
     tasks,
-    publisher,
-    recentMaps: new RecentMaps(troupe, clock),
+    topics: new TopicNames(troupe, ports),
+    mapNames: new MapNames(troupe, ports),
     histories: new Histories(ports),
     audit: new Audit(engine?.lacks.includes('topics.records') === true ? undefined : troupe, note),
     overview,
@@ -151,13 +153,12 @@ export async function openServices(
 }
 
 function servicesOf(services: Services, troupe: Troupe, namespace: string): Services {
-  const { clock } = services
   return {
     ...services,
     troupe,
     namespace,
-    publisher: new RecordPublisher(troupe, clock),
-    recentMaps: new RecentMaps(troupe, clock),
+    topics: new TopicNames(troupe, services.ports),
+    mapNames: new MapNames(troupe, services.ports),
     histories: new Histories(services.ports),
   }
 }

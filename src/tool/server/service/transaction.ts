@@ -10,16 +10,22 @@ import { defined, invalidArgument, shown } from '../../../base/argument.ts'
 import { required } from '../../../base/assert.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { queueNamed, type TopicLister, topicNamed } from '../../operation/dataset.ts'
+import { queueNamed } from '../../operation/dataset.ts'
 import type { Right } from '../access/grant.ts'
 import type { TransactionAnswer } from '../schema/answer/maps.ts'
 import type { KeyOfMap } from '../schema/body.ts'
 import { foundItem, READ_AT_ONCE, readItems, readRevision } from '../schema/entry.ts'
 import { fromJson } from '../schema/json-value.ts'
+import type { TopicFinder } from './topic-names.ts'
 import { needsOf, type Plan } from './transaction-plan.ts'
 
 /** Finds the map that a name means, on which the transaction needs these rights, and perhaps the `ttl`. */
 export type MapFinder = (name: string, rights: readonly Right[], needsTtl: boolean) => Promise<KnownMap>
+
+export interface Finders {
+  readonly findMap: MapFinder
+  readonly findTopic: TopicFinder
+}
 
 /** The maps and topics of a plan by the names that it gives them. They are plain data, which a server can forward. */
 export interface Datasets {
@@ -29,13 +35,13 @@ export interface Datasets {
 
 /** Checks the conditions, reads the keys of `get` as they are before the changes, and commits all changes or none. */
 export async function runPlan(
-  troupe: Pick<Troupe, 'transaction' | 'cluster'>,
+  troupe: Pick<Troupe, 'transaction'>,
   plan: Plan,
-  findMap: MapFinder,
+  finders: Finders,
   options: CallOptions,
 ): Promise<TransactionAnswer> {
   const conditions = plan.if.map((item, at) => ({ ...item, wanted: readRevision(`if[${at}].revision`, item.revision) }))
-  const datasets = await findDatasets(troupe, plan, findMap, options)
+  const datasets = await findDatasets(plan, finders)
   const items = await troupe.transaction(async (transaction) => {
     // Only the class has `entry` and `revision`: programs need no revisions in a transaction.
     const run = transaction as TransactionRun
@@ -53,12 +59,7 @@ export async function runPlan(
 }
 
 /** Finds the maps and topics of a plan, and refuses a plan that changes a key twice. */
-export async function findDatasets(
-  troupe: TopicLister,
-  plan: Plan,
-  findMap: MapFinder,
-  options: CallOptions,
-): Promise<Datasets> {
+export async function findDatasets(plan: Plan, { findMap, findTopic }: Finders): Promise<Datasets> {
   const changes = [...plan.set, ...plan.delete]
   const maps = [...changes, ...plan.if, ...plan.get].map(({ map }) => map)
   const needs = needsOf(plan).filter(({ kind }) => kind === 'map')
@@ -67,7 +68,7 @@ export async function findDatasets(
   const topics = plan.publish.map(({ topic }) => topic)
   const datasets: Datasets = {
     maps: await findAll(maps, async (name) => toolDefinition(await findMap(name, rightsOn(name), needsTtl(name)))),
-    topics: await findAll(topics, (name) => topicNamed(troupe, name, options)),
+    topics: await findAll(topics, findTopic),
   }
   refuseRepeats(changes, datasets)
   return datasets

@@ -89,3 +89,20 @@ async function* pieces(signal: AbortSignal): AsyncGenerator<string> {
   yield 'begun'
   await new Promise((resolve) => signal.addEventListener('abort', resolve))
 }
+
+test('the signals of a request abort at its end, and only a client that hangs up costs a new error', async () => {
+  const signals: AbortSignal[] = []
+  const url = await open(async ({ path, signal, lasting }) => {
+    signals.push(lasting)
+    if (path === '/slow') await once(signal, 'abort')
+    return found('')
+  })
+  for (const _ of [1, 2]) await (await fetch(url)).text()
+  const slow = send(`${url}/slow`).on('error', () => {})
+  slow.end()
+  await expect.poll(() => signals.length).toBe(3)
+  slow.destroy()
+  await expect.poll(() => signals.every(({ aborted }) => aborted)).toBe(true)
+  expect(signals[0]?.reason).toBe(signals[1]?.reason)
+  expect(signals[2]?.reason).toMatchObject({ code: 'CLOSED', message: 'the client has closed the connection' })
+})

@@ -1,5 +1,7 @@
 /** `troupe transaction`: reads and changes any keys at one moment. */
 
+import { topicNamed } from '../../../operation/dataset.ts'
+import type { TopicFinder } from '../../../server/service/topic-names.ts'
 import { type MapFinder, runPlan } from '../../../server/service/transaction.ts'
 import { readPlan } from '../../../server/service/transaction-plan.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
@@ -40,7 +42,8 @@ means that the key is absent.`,
     return withClient(line, terminal, async (client) => {
       const findMap: MapFinder = (name, rights, needsTtl) =>
         meantMap(client, line, terminal, { name, isChanged: rights.includes('write'), needsTtl })
-      const answer = await runPlan(client, plan, findMap, callOptions(line))
+      const findTopic: TopicFinder = (name) => topicNamed(client, name, callOptions(line))
+      const answer = await runPlan(client, plan, { findMap, findTopic }, callOptions(line))
       const rows = answer.items.map(({ key, revision, value }, at) =>
         row(plan.get[at]?.map ?? '', key, revision, ...(value === undefined ? [] : [json(value)])),
       )

@@ -2,10 +2,9 @@ import { describe, expect, test } from 'vitest'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
-import { queueNamed } from '../../../../../src/tool/operation/dataset.ts'
 import type { SettleBody } from '../../../../../src/tool/server/schema/body.ts'
 import { type Held, Holdings, nodeOf } from '../../../../../src/tool/server/service/holdings.ts'
-import { receiveMessages } from '../../../../../src/tool/server/service/reception.ts'
+import { Receivers } from '../../../../../src/tool/server/service/receivers.ts'
 import { openWorld } from '../../../api/message/world.ts'
 
 function setUp() {
@@ -62,12 +61,11 @@ describe('messages that a client receives', () => {
 
   function receive(limit: number) {
     const { troupe, time, pass } = openWorld()
-    const random = new SeededRandom(1)
-    const ports = { clock: time, scheduler: time, random }
+    const receivers = new Receivers({ clock: time, scheduler: time }, () => false)
     const { signal } = new AbortController()
-    const how = { wait: 100, limit, lease: 1_000, consumer: 'http', signal, lasting: signal }
+    const how = { queue: 'jobs', wait: 100, limit, lease: 1_000, consumer: 'http', signal, lasting: signal }
     const queue = troupe.queue(jobs)
-    return { queue, pass, start: () => receiveMessages({ troupe, ports, namespace: '' }, queueNamed('jobs'), how) }
+    return { queue, pass, start: () => receivers.receive(troupe, '', how) }
   }
 
   test('if an HTTP client abandons its message, the queue has no consumer left once the lease of the message has expired', async () => {
