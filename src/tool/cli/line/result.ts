@@ -28,8 +28,8 @@ export type Results = Result | AsyncIterable<Result> | Promise<Result | AsyncIte
 
 /** The two streams to which a command prints. */
 export interface Printer {
-  /** Writes a line to standard output, and resolves when the line is written. */
-  print(line: string): Promise<void>
+  /** Writes lines to standard output, and resolves when they are written. */
+  print(lines: Lines): Promise<void>
   /** Writes a line to standard error. */
   printError(line: string): void
   /** Writes a line about progress to standard error. Unlike all other lines, it depends on the speed of the machine. */
@@ -46,11 +46,10 @@ export async function printResult(
   const { text = [], note, isAside } = result
   const documents = result.json === undefined ? result.jsonLines : [result.json]
   const isJson = documents !== undefined && line.has('json')
-  const lines = isJson ? documents.map(json) : typeof text === 'function' ? await text() : text
-  for (const each of typeof lines === 'string' ? [lines] : lines) {
-    if (isAside === true) printer.printError(each)
-    else await printer.print(each)
-  }
+  const given = isJson ? documents.map(json) : typeof text === 'function' ? await text() : text
+  const lines = typeof given === 'string' ? [given] : given
+  if (isAside === true) for (const each of lines) printer.printError(each)
+  else if (lines.length > 0) await printer.print(lines)
   if (note !== undefined && !isJson) printer.printError(note)
 }
 

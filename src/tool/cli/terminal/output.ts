@@ -22,11 +22,12 @@ export class OutputError extends Error {
 }
 
 /**
- * Writes a line to standard output. Resolves when the line is written, and rejects with {@link OutputError}. Files and
- * pipes get the line unchanged; for a terminal, control characters are written as in JSON.
+ * Writes lines to standard output. Resolves when they are written, and rejects with {@link OutputError}. Files and
+ * pipes get them unchanged; for a terminal, control characters are written as in JSON.
  */
-export function print(line: string): Promise<void> {
-  return write(`${process.stdout.isTTY ? safeLines(line) : line}\n`)
+export function print(lines: string | readonly string[]): Promise<void> {
+  const text = typeof lines === 'string' ? lines : lines.join('\n')
+  return write(`${process.stdout.isTTY ? safeLines(text) : text}\n`)
 }
 
 /** Writes bytes to standard output, like `print`. */

@@ -80,6 +80,11 @@ export function json(value: unknown): string {
   return (JSON.stringify(value, replace) ?? 'null').replace(CONTROL, escaped)
 }
 
+/** Like `json`, but several times faster, for an object that has only the types of JSON. */
+export function plainJson(value: object): string {
+  return JSON.stringify(value).replace(CONTROL, escaped)
+}
+
 function nearest(part: unknown): unknown {
   if (typeof part === 'bigint') return bigintText(part)
   if (part instanceof Uint8Array) return Buffer.from(part.buffer, part.byteOffset, part.byteLength).toString('base64')

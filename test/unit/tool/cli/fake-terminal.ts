@@ -43,8 +43,8 @@ export class FakeTerminal implements Terminal {
     this.troupe = createTroupe(this.#parts)
   }
 
-  async print(line: string): Promise<void> {
-    this.out.push(line)
+  async print(lines: string | readonly string[]): Promise<void> {
+    for (const line of [lines].flat()) this.out.push(line)
   }
   async write(): Promise<void> {
     throw new Error('this terminal takes no bytes')

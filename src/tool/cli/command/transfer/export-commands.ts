@@ -17,7 +17,7 @@ import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { flagsOf } from '../../line/option-flag.ts'
 import { progressReporter } from '../../line/progress.ts'
 import type { Result } from '../../line/result.ts'
-import { json } from '../../terminal/text.ts'
+import { plainJson } from '../../terminal/text.ts'
 import { ON_QUEUE } from '../message/queue-commands.ts'
 import { ON_TOPIC } from '../message/topic-commands.ts'
 import { CsvTable } from './format/csv-writer.ts'
@@ -38,6 +38,8 @@ const EXPORT_FLAGS: Flags = {
 const STATES = ['delayed', 'leased', 'waiting'] as const
 /** How many records of a topic are read at once. */
 const PAGE = 256
+/** How many characters are printed at once. */
+const PRINT_CHARACTERS = 65_536
 
 export const VALUES_NOTE = `Values that JSON lacks have the forms of the HTTP API, such as {"$date":"2026-01-31T12:00:00Z"} or
 {"$bytes":"AQI="}: 'troupe import' restores them exactly.`
@@ -187,11 +189,20 @@ async function* printAll(line: CommandLine, terminal: Terminal, dataset: Dataset
     done = 0
   }
   let leftOut = 0
-  for await (const found of dataset.records()) {
-    const result = exported(line, found, table === undefined ? json : (record) => table.row(record))
-    if (result.text === undefined) leftOut++
-    yield result
-    count('exported')
+  let characters = 0
+  const lines: string[] = []
+  try {
+    for await (const found of dataset.records()) {
+      const { text, note } = exported(line, found, table === undefined ? plainJson : (record) => table.row(record))
+      if (text === undefined) leftOut++
+      else lines.push(text)
+      characters = (lines.length === 1 ? 0 : characters) + (text?.length ?? 0)
+      if (text === undefined || characters >= PRINT_CHARACTERS) yield { text: lines.splice(0), note }
+      count('exported')
+    }
+  } finally {
+    // The records before a failure are printed too.
+    if (lines.length > 0) yield { text: lines }
   }
   if (leftOut === 0 || line.has('skip')) return done
   const problem = `the export lacks ${leftOut} of ${done} records, which a disk has damaged`
@@ -199,11 +210,11 @@ async function* printAll(line: CommandLine, terminal: Terminal, dataset: Dataset
 }
 
 /** Returns the line of a record. If the record cannot be exported, `--skip` leaves it out. A lost one always is. */
-function exported(
+function exported<Text>(
   line: CommandLine,
   [what, fields]: Found,
-  lineOf: (record: ExportedRecord) => string | readonly string[],
-): Result {
+  lineOf: (record: ExportedRecord) => Text,
+): { readonly text?: Text; readonly note?: string } {
   try {
     return { text: lineOf(exportedRecord(fields())) }
   } catch (error) {

@@ -16,7 +16,7 @@ import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { progressReporter } from '../../line/progress.ts'
 import type { Result } from '../../line/result.ts'
-import { json, size } from '../../terminal/text.ts'
+import { plainJson, size } from '../../terminal/text.ts'
 import { sendLines } from '../message/send-lines.ts'
 import { VALUES_NOTE } from './export-commands.ts'
 import { exportedRecord, type Field, type RecordLine, type RecordOptions } from './format/record-line.ts'
@@ -58,13 +58,14 @@ clock of this machine, the line is left out. Other keys never expire, also in a 
     return importLines(line, terminal, ['key', 'value', 'expiresAt', 'others'], async (client, fields) => {
       const meant = await meantMap(client, line, terminal, { name: line.parameter(0), isChanged: true })
       if (meant.kind !== 'eventual') fields.delete('others')
-      const map = mapOfKind(client, meant)
+      const [map, call] = [mapOfKind(client, meant), callOptions(line)]
       const never = meant.ttl === undefined ? undefined : Number.POSITIVE_INFINITY
       return ({ value, others, expiresAt, options }) => {
         const ttl = expiresAt === undefined ? never : expiresAt - Date.now()
         if (ttl !== undefined && ttl < 1) return undefined
-        const more = defined({ others: others?.map(asStored), ttl })
-        return map.set(options.key ?? '', asStored(value), { ...callOptions(line), ...more })
+        const how =
+          (others ?? ttl) === undefined ? call : { ...call, ...defined({ others: others?.map(asStored), ttl }) }
+        return map.set(options.key ?? '', asStored(value), how)
       }
     })
   },
@@ -89,9 +90,8 @@ twice sends its messages twice.`,
   ],
   run: (line, terminal) =>
     importLines(line, terminal, ['value', 'key', 'headers', 'priority', 'at'], async (client) => {
-      const queue = client.queue(queueNamed(line.parameter(0)))
-      return ({ value, options }) =>
-        queue.send(asStored(value), { ...callOptions(line), ...options, ...attemptsOf(options) })
+      const [queue, call] = [client.queue(queueNamed(line.parameter(0))), callOptions(line)]
+      return ({ value, options }) => queue.send(asStored(value), { ...call, ...options, ...attemptsOf(options) })
     }),
 }
 
@@ -172,7 +172,7 @@ function shown(records: readonly RecordLine[]): Result {
   const timeOf = (time: number | undefined): string | undefined =>
     time === undefined ? time : new Date(time).toISOString()
   const lineOf = ({ options, value, others, expiresAt }: RecordLine): string =>
-    json(exportedRecord({ ...options, at: timeOf(options.at), expiresAt: timeOf(expiresAt), value, others }))
+    plainJson(exportedRecord({ ...options, at: timeOf(options.at), expiresAt: timeOf(expiresAt), value, others }))
   return { text: records.map(lineOf) }
 }
 

@@ -13,7 +13,7 @@ async function printed(result: Result, ...words: string[]): Promise<readonly str
   const lines: string[] = []
   const line = parseCommandLine({ name: 'test', parameters: [], flags: { json: { help: '' } } }, words)
   await printResult(result, line, {
-    print: async (text) => void lines.push(text),
+    print: async (text) => void lines.push(...[text].flat()),
     printError: (text) => lines.push(`error: ${text}`),
   })
   return lines

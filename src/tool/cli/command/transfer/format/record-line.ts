@@ -8,7 +8,7 @@ import type { WallMillis } from '../../../../../base/time.ts'
 import { ValueCodec } from '../../../../../base/value/codec.ts'
 import { readTime } from '../../../../operation/time-field.ts'
 import type { JsonValue } from '../../../../server/schema/answer/basic.ts'
-import { fromExport, toJson } from '../../../../server/schema/json-value.ts'
+import { fromExport, isPlainJson, toJson } from '../../../../server/schema/json-value.ts'
 import type { CommandLine } from '../../../line/command-line.ts'
 
 const CODEC = new ValueCodec()
@@ -54,12 +54,13 @@ export type RecordFields = Omit<ExportedRecord, 'value' | 'others'> & {
  * @throws TroupeError `UNSERIALIZABLE` for a value that would be another one after an import
  */
 export function exportedRecord({ value, others, ...fields }: RecordFields): ExportedRecord {
-  return { ...fields, value: carried(value), others: others?.map(carried) }
+  return Object.assign(fields, { value: carried(value), others: others?.map(carried) })
 }
 
 function carried(value: unknown): JsonValue {
+  if (isPlainJson(value, true)) return value as JsonValue
   const written = toJson(value)
-  const imported = CODEC.decode(CODEC.encode(fromExport(written), Number.POSITIVE_INFINITY))
+  const imported = CODEC.decode(CODEC.encode(fromExport(JSON.parse(JSON.stringify(written))), Number.POSITIVE_INFINITY))
   if (isDeepStrictEqual(imported, value)) return written
   throw notCarried('it has a value that JSON Lines cannot represent, such as an array with holes')
 }

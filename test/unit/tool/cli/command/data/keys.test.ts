@@ -98,9 +98,10 @@ test('an import keeps the expiry of each key, and does not revive a key that has
 
 test('a slow reader of an export does not move the end of any key', async () => {
   const map = terminal.troupe.map(defineMap('m'))
-  await map.setMany(Object.entries({ a1: 1, a2: 2, a3: 3, b: 4 }), { ttl: 24 * HOUR })
-  terminal.print = async (line) => {
-    terminal.out.push(JSON.parse(line).expiresAt)
+  // A line of this length is printed alone.
+  for (const key of ['a1', 'a2', 'a3', 'b']) await map.set(key, 'x'.repeat(70_000), { ttl: 24 * HOUR })
+  terminal.print = async (lines) => {
+    terminal.out.push(JSON.parse(String(lines)).expiresAt)
     await vi.advanceTimersByTimeAsync(HOUR)
   }
   expect(await run('export map m --prefix a')).toEqual([

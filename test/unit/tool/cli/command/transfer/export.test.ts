@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { defineMap, defineQueue, defineTopic } from '../../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
@@ -38,6 +38,19 @@ describe('troupe export and import', () => {
     for (const [at, value] of VALUES.entries()) {
       expect((await copy.troupe.map(things).get(`key ${at}`))?.value).toStrictEqual(value)
     }
+  })
+
+  test('an export prints many lines at once, and all lines before a record that it cannot export', async () => {
+    const terminal = new FakeTerminal()
+    const map = terminal.troupe.map(defineMap('m'))
+    const keys = Array.from({ length: 200 }, (_, at) => `k${1000 + at}`)
+    await map.setMany(keys.map((key) => [key, 'x'.repeat(500)]))
+    await map.set('z', Object.assign([1], { member: 2 }))
+    const print = vi.spyOn(terminal, 'print')
+    expect(await terminal.run('export map m')).toBe(1)
+    expect(terminal.errors[0]).toContain("cannot export the key 'z'")
+    expect(terminal.out.map((line) => JSON.parse(line).key)).toEqual(keys)
+    expect(print).toHaveBeenCalledTimes(2)
   })
 
   test('an imported queue delivers the messages of a key in the old order, with headers, priority and time', async () => {
