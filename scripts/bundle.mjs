@@ -39,6 +39,8 @@ const LIBRARIES = { ...Object.fromEntries(libraries.map((name) => [name, `entry/
  * a chunk of another version.
  */
 const CHUNK = 'platform/shared/[name]-[hash]'
+/** All commands but `troupe start`. They are CommonJS, so that each loads only the parts that it uses. */
+const ANY_COMMAND = 'cli/any-command'
 const ENGINE_SOURCE = 'platform/thread/engine-source'
 /**
  * The licence of each package that the bundle includes. Its dependencies follow a package. One without a file for its
@@ -88,8 +90,12 @@ const plainMsgpackr = {
 const forBundlers = {
   name: 'for-bundlers',
   resolveId: { filter: { id: /^\.\/actor\/isolated\.ts$/ }, handler: () => ({ id: '#isolated', external: true }) },
-  resolveDynamicImport: (id) =>
-    id.endsWith('/engine-source.ts') ? { id: join(root, `src/${ENGINE_SOURCE}.cjs`), external: 'relative' } : null,
+  resolveDynamicImport(id) {
+    if (id === './any-command.ts') return { id: './any-command.cjs', external: true }
+    return id.endsWith('/engine-source.ts')
+      ? { id: join(root, `src/${ENGINE_SOURCE}.cjs`), external: 'relative' }
+      : null
+  },
   generateBundle(_, files) {
     for (const file of Object.values(files))
       if (file.type === 'chunk') file.code = file.code.replaceAll(/import\((?=["`]\.)/g, '$&/* webpackMode: "eager" */')
@@ -130,7 +136,7 @@ const INPUT = /** @type {const} */ ({ cwd: root, platform: 'node', tsconfig: 'ts
 
 rmSync(join(root, 'bundle'), { recursive: true, force: true })
 const [{ output: commonJs }] = await Promise.all([
-  writeModules(LIBRARIES, [onDemand], {
+  writeModules({ ...LIBRARIES, [ANY_COMMAND]: `tool/${ANY_COMMAND}` }, [onDemand], {
     format: 'cjs',
     // Jest refuses `import()` in its default settings.
     dynamicImportInCjs: false,
@@ -151,7 +157,7 @@ const [{ output: commonJs }] = await Promise.all([
   }),
   writeEngineSource(),
 ])
-for (const file of commonJs) if (file.type === 'chunk' && file.isEntry) writeWrapper(file)
+for (const file of commonJs) if (file.type === 'chunk' && file.isEntry && file.name in LIBRARIES) writeWrapper(file)
 writeTypes()
 const licences = Object.entries(INCLUDED).map(
   ([name, file]) => `# ${name.replace(/.*node_modules\//, '')}\n\n${licenceOf(name, file)}`,
@@ -191,7 +197,13 @@ function writeModules(entries, plugins, output) {
  * @param {import('rolldown').OutputChunk} entry
  */
 function writeWrapper({ name, imports, exports: names }) {
-  const packages = imports.filter((id) => id in peerDependenciesMeta).map((id) => `import '${id}'\n`)
+  const reached = new Set(imports)
+  for (const id of reached)
+    for (const file of commonJs)
+      if (file.type === 'chunk' && file.fileName === id) for (const next of file.imports) reached.add(next)
+  // Only a program that has registered a provider loads this one.
+  reached.delete('@opentelemetry/api')
+  const packages = [...reached].filter((id) => id in peerDependenciesMeta).map((id) => `import '${id}'\n`)
   const code = `import entry from './${posix.basename(name)}.cjs'\nexport const { ${names.join(', ')} } = entry\n`
   write(`bundle/${name}.js`, packages.join('') + code)
 }

@@ -51,6 +51,20 @@ test('a client that writes to a map loads one chunk of at most 450 kB, and none 
   expect(ofNode.filter((name) => /^NativeModule (child_process|cluster|dns|http|tls|v8)$/.test(name))).toEqual([])
 })
 
+test('`troupe map get` loads the chunk of a client, and neither an engine nor a driver of another one', async () => {
+  const [port] = await freePorts(1)
+  await new OsProcess(process.execPath, [main, 'start', '--listen', `127.0.0.1:${port}`]).says('listens on')
+  const list = `import { createRequire } from 'node:module'
+    const require = createRequire(${JSON.stringify(main)})
+    clearTimeout(require('../platform/shared/loaded.cjs').restTimer)
+    process.on('exit', () => console.log(JSON.stringify(Object.keys(require.cache))))`
+  const words = ['map', 'get', 'users', 'ann', '--connect', `127.0.0.1:${port}`, '--timeout', '2m']
+  const preload = ['--import', `data:text/javascript,${encodeURIComponent(list)}`]
+  const files: string[] = JSON.parse((await new OsProcess(process.execPath, [...preload, main, ...words]).ended).stdout)
+  expect(files.map((file) => basename(file))).toContainEqual(expect.stringMatching(/^client-/))
+  expect(files.reduce((bytes, file) => bytes + statSync(file).size, 0)).toBeLessThan(1_400_000)
+})
+
 test('each chunk loads as the first one, and finds all that it imports', async () => {
   const chunks = readdirSync(CHUNKS).filter((file) => file.endsWith('.cjs'))
   expect(chunks.length).toBeGreaterThan(20)

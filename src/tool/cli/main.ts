@@ -8,5 +8,5 @@ import { COMPILE_CACHE, privateCacheFolder } from '../../platform/system/compile
 
 const folder = COMPILE_CACHE.enableCompileCache && privateCacheFolder(tmpdir())
 if (folder !== undefined) COMPILE_CACHE.enableCompileCache?.(folder)
-const { runInThisProcess } = await import('./this-process.ts')
-await runInThisProcess(fileURLToPath(import.meta.url))
+const { main } = await (process.argv[2] === 'start' ? import('./start-only.ts') : import('./any-command.ts'))
+await main(fileURLToPath(import.meta.url))

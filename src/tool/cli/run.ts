@@ -1,7 +1,5 @@
-/** Runs one command line and returns its exit code. */
+/** Lists all commands. */
 
-import { namesOtherEngine } from '../../api/runtime/options.ts'
-import { WaitNotice } from './client/wait-notice.ts'
 import { BACKUP_COMMANDS } from './command/cluster/backup-commands.ts'
 import { CLUSTER_COMMANDS } from './command/cluster/cluster-commands.ts'
 import { DRILL_COMMAND } from './command/cluster/drill-command.ts'
@@ -39,12 +37,8 @@ import { IMPORT_COMMANDS } from './command/transfer/import-commands.ts'
 import { MIGRATE_COMMAND } from './command/transfer/migrate-command.ts'
 import { WORKFLOW_COMMANDS } from './command/workflow/list-commands.ts'
 import { RUN_COMMANDS } from './command/workflow/run-commands.ts'
-import type { Command, Terminal } from './line/command.ts'
-import { type CommandLine, parseCommandLine, UsageError } from './line/command-line.ts'
-import { describeFailure, EXIT } from './line/failure.ts'
-import { findCommand } from './line/find-command.ts'
-import { commandHelp, overview } from './line/help.ts'
-import { eachResult, printResult } from './line/result.ts'
+import type { Command } from './line/command.ts'
+import { type Run, runnerOf } from './runner.ts'
 
 export const COMMANDS: readonly Command[] = [
   DEV_COMMAND,
@@ -85,84 +79,4 @@ export const COMMANDS: readonly Command[] = [
   completionCommand(() => COMMANDS),
 ].map(onEngines)
 
-const HELP_WORDS: ReadonlySet<string | undefined> = new Set(['--help', '-h', 'help'])
-
-export async function run(words: readonly string[], terminal: Terminal, version: string): Promise<number> {
-  try {
-    const page = pageFor(words, version)
-    if (page === undefined) return await runCommand(words, terminal)
-    await terminal.print(page)
-    return EXIT.done
-  } catch (error) {
-    const has = (flag: string): boolean => ownWords(words).some((word) => word.split('=', 1)[0] === flag)
-    const isOnEngine = has('--engine') || (!has('--connect') && namesOtherEngine(terminal.environment.TROUPE_ENGINE))
-    const { exitCode, text } = describeFailure(error, ownWords(words).includes('--json'), nameOf(words), isOnEngine)
-    if (text !== '') terminal.printError(text)
-    return exitCode
-  }
-}
-
-async function runCommand(words: readonly string[], terminal: Terminal): Promise<number> {
-  refuseLostBytes(words)
-  const { command, rest } = findCommand(COMMANDS, words)
-  const line = parseCommandLine(command, rest)
-  const notice = new WaitNotice(command, line, terminal)
-  try {
-    return await printResults(command, line, notice.terminal)
-  } finally {
-    notice.end()
-  }
-}
-
-async function printResults(command: Command, line: CommandLine, terminal: Terminal): Promise<number> {
-  let exitCode: number = EXIT.done
-  const results = eachResult(command.run(line, terminal))
-  for await (const result of results) {
-    // The command gets the error, because it may ignore it: Ctrl-C also ends the program that reads the output.
-    await printResult(result, line, terminal).catch((error: unknown) => results.throw(error))
-    exitCode = result.exitCode ?? EXIT.done
-  }
-  return exitCode
-}
-
-/** Refuses arguments with bytes that are not UTF-8, because Node has replaced these bytes. */
-function refuseLostBytes(words: readonly string[]): void {
-  const lost = words.find((word) => word.includes('\ufffd'))
-  if (lost === undefined) return
-  const remedy = 'set the terminal to UTF-8, or pass the value as standard input with --encoding'
-  throw new UsageError(`'${lost}' has bytes that are not UTF-8, or the character U+FFFD: ${remedy}`, nameOf(words))
-}
-
-function nameOf(words: readonly string[]): string | undefined {
-  try {
-    return findCommand(COMMANDS, words).command.name
-  } catch {
-    return undefined
-  }
-}
-
-/** Returns the help or the version that the user asked for; undefined when a command is to run. */
-function pageFor(words: readonly string[], version: string): string | undefined {
-  const [first, second] = words
-  if (first === '--version' || first === '-v' || first === 'version') return version
-  if (first === undefined || first === '--help' || first === '-h' || (first === 'help' && second === undefined)) {
-    return overview(COMMANDS)
-  }
-  const isAsked = ownWords(words).some((word) => HELP_WORDS.has(word) && word !== 'help')
-  const topic = first === 'help' ? words.slice(1) : isAsked ? words : undefined
-  if (topic === undefined) return undefined
-  const [group = '', next] = topic
-  const isGroup =
-    COMMANDS.every(({ name }) => name !== group) && COMMANDS.some(({ name }) => name.startsWith(`${group} `))
-  if (isGroup && (next === undefined || HELP_WORDS.has(next))) return overview(COMMANDS, group)
-  return commandHelp(findCommand(COMMANDS, topic).command)
-}
-
-/**
- * Returns the words of a command line before `--`. The words after `--` are a value, or the command line of another
- * program.
- */
-function ownWords(words: readonly string[]): readonly string[] {
-  const end = words.indexOf('--')
-  return end === -1 ? words : words.slice(0, end)
-}
+export const run: Run = runnerOf(COMMANDS)

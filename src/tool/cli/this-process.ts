@@ -10,7 +10,7 @@ import { secretIn } from './client/client-command.ts'
 import { localAddresses } from './client/local-cluster.ts'
 import type { ClientSettings } from './line/clients.ts'
 import type { ClientOptions, DriverChoice, Terminal } from './line/command.ts'
-import { run } from './run.ts'
+import type { Run } from './runner.ts'
 import {
   drawsProgress,
   eraseProgress,
@@ -78,7 +78,7 @@ function cleanVariables(): void {
 }
 
 /** @param program the file of the `troupe` command */
-export async function runInThisProcess(program: string): Promise<void> {
+export async function runInThisProcess(run: Run, program: string): Promise<void> {
   cleanVariables()
   const terminal = terminalOf(program)
   COMMAND.isRunning = true

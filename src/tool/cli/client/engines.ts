@@ -6,6 +6,7 @@ import type { ConnectOptions, FacetDriver } from '../../../contract/contract.ts'
 import type { FacetDrivers } from '../../../contract/middleware/combined.ts'
 import type { Terminal } from '../line/command.ts'
 import type { CommandLine } from '../line/command-line.ts'
+import { driverOfUrl } from './engine-url.ts'
 
 type Kind = keyof FacetDrivers
 
@@ -57,7 +58,6 @@ export function enginesOf(line: CommandLine, { environment }: Terminal): NamedEn
 
 /** Makes the drivers, which have not connected yet. They change only as much as the command must. */
 export async function engineOptions({ main, kinds }: NamedEngines, command: string): Promise<EngineOptions> {
-  const { driverOfUrl } = await import('./engine-url.ts')
   const maintains = WORKING.has(command)
   const prepares = maintains || ADDING.test(command)
   const made = new Map<string | undefined, FacetDriver>()

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url'
 import { checkVersion, type Library } from '../../../platform/system/library-versions.ts'
 import { RUNTIME } from '../../../platform/system/runtime.ts'
 
-/** Makes `import(name)` load the package of the working directory, if there is none beside Troupe. Checks its version. */
+/** Makes the drivers load the package of the working directory, if there is none beside Troupe. Checks its version. */
 export function findInProject(name: Library): void {
   const parentURL = pathToFileURL(join(process.cwd(), 'package.json')).href
   const isBeside = hasPackage(import.meta.url, name)
@@ -14,8 +14,9 @@ export function findInProject(name: Library): void {
   if (isBeside || !hasPackage(parentURL, name)) return
   // Bun has no hooks for imports.
   if (RUNTIME === 'Bun') return
+  const found = { url: pathToFileURL(module.createRequire(parentURL).resolve(name)).href, shortCircuit: true }
   module.registerHooks({
-    resolve: (specifier, context, next) => next(specifier, specifier === name ? { ...context, parentURL } : context),
+    resolve: (specifier, context, next) => (specifier === name ? found : next(specifier, context)),
   })
 }
 
