@@ -89,7 +89,7 @@ test.each<(status: number) => object>([
 })
 
 test('`valueLimit` cuts the values in lists of messages and records, and a single message stays whole', async () => {
-  const { api } = await open()
+  const api = await TestApi.open()
   const value = 'x'.repeat(1000)
   const { id } = await api.troupe.queue(mails).send(value)
   await api.troupe.topic(defineTopic('clicks', { partitions: 1 })).publish(value)

@@ -4,7 +4,7 @@ import type { PeekOptions } from '../../../../../src/api/message/queue/troupe-qu
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
-import { RecordPublisher } from '../../../../../src/tool/server/service/publisher.ts'
+import { TopicNames } from '../../../../../src/tool/server/service/topic-names.ts'
 import { openWorld } from '../../../api/message/world.ts'
 import { TestApi } from '../api.ts'
 
@@ -220,8 +220,9 @@ test('the HTTP server asks the nodes for the list of topics only once when sever
   const { troupe, time, pass } = openWorld()
   await troupe.topic(defineTopic('events', { partitions: 3 })).publish('a')
   const topics = vi.spyOn(troupe.cluster, 'topics')
-  const publisher = new RecordPublisher(troupe, time)
-  const publish = (value: string) => publisher.use('events', {}, (topic) => troupe.topic(topic).publish(value))
+  const names = new TopicNames(troupe, { clock: time, scheduler: time })
+  const publish = (value: string) =>
+    Promise.all([names.use({}, async (find) => troupe.topic(await find('events')).publish(value)), pass(0)])
   for (const value of ['b', 'c', 'd']) await publish(value)
   expect(topics).toHaveBeenCalledTimes(1)
   await pass(5_000)

@@ -60,7 +60,7 @@ test('a retry does not take a message from the worker that has got it meanwhile'
 })
 
 test('the server refuses a body with too many levels or parts before it parses the body', async () => {
-  const { api } = await open()
+  const api = await TestApi.open()
   const put = (body: string): Promise<unknown> => api.ask('PUT /api/value?map=m&key=k', { body })
   // These bodies have no end, so a parser would report a syntax error.
   const deep = { error: { message: expect.stringContaining('128 levels') } }
