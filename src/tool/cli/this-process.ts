@@ -98,8 +98,8 @@ async function connect(addresses: readonly string[], options: ClientOptions & Dr
     if (name.startsWith('TROUPE_') && !CLIENT_VARIABLES.has(name)) delete process.env[name]
   }
   COMMAND.isClient = true
-  // `troupe start` and help pages need no client, and start faster without it.
-  const { open } = await import('../../platform/open.ts')
+  // `troupe start` needs no client, and starts faster without it.
+  const { open } = await import('./line/clients.ts')
   return open({ ...options, ...(addresses.length > 0 && { connect: addresses }) } as OpenOptions)
 }
 

@@ -1,4 +1,4 @@
-/** Opens the special clients of the command line, which `open` does not make: for backups, migrations and a single node. */
+/** Opens the clients of the command line: the usual one, and those for backups, migrations and a single node. */
 
 import { createTroupe } from '../../../api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
@@ -11,6 +11,8 @@ import type { Connect } from '../../../native/client/route/links.ts'
 import { CredentialFiles, type CredentialSettings } from '../../../platform/network/credentials.ts'
 import { connectChannel } from '../../../platform/network/tcp-channel.ts'
 import { realPorts } from '../../../platform/system/ports.ts'
+
+export { open } from '../../open.ts'
 
 export interface ClientSettings extends CredentialSettings {
   readonly connect: readonly string[]

@@ -55,7 +55,8 @@ async function* serve(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   let telemetry: Telemetry | undefined
   try {
     await driver?.connect?.({})
-    await import('../../../open.ts')
+    // This file provides the server for other engines.
+    await import('../../line/clients.ts')
     telemetry = new Telemetry(settings, new ProcessLog(settings), undefined)
     const url = await telemetry.opened
     if (url === undefined) throw cannotListen(settings)
