@@ -60,7 +60,7 @@ export class Receivers {
   receive(troupe: Troupe, namespace: string, options: ReceptionOptions): Promise<readonly ClientMessage[]> {
     const place = placeIn(namespace, 'queue', options.queue)
     const key = keyOf(place, options.consumer)
-    const resting = [...this.kept.values().filter((one) => one.key === key && one.isResting)]
+    const resting = [...this.kept].filter((one) => one.key === key && one.isResting)
     // A consumer with more room would keep messages that nobody has asked for.
     const fitting = resting.filter(({ room }) => room === options.limit)
     const found = fitting.find(({ hasOffer }) => hasOffer) ?? fitting[0]

@@ -13,7 +13,7 @@ let scanned: string[]
 beforeEach(async () => {
   world = await openApiWorld()
   api = await world.serve('n1')
-  const { scan } = MapHandle.prototype
+  const scan = Reflect.get(MapHandle.prototype, 'scan')
   scanned = []
   vi.spyOn(MapHandle.prototype, 'scan').mockImplementation(function (this: MapHandle<unknown, unknown>, options) {
     scanned.push(this.name)
