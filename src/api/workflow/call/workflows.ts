@@ -23,6 +23,7 @@ import type {
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import { RunStore } from '../history/store.ts'
 import { sweepLargeValues } from '../large/sweep.ts'
+import { FinishedRuns } from '../owner/finished-runs.ts'
 import { Parking } from '../owner/parking.ts'
 import type { Resident } from '../owner/resident.ts'
 import { AWAIT_END, COMMAND, type ShardPorts, ShardRuns } from '../owner/shard-runs.ts'
@@ -65,6 +66,7 @@ export class Workflows {
         observer: new RunObserver(store, parts),
         runsOf: (workflow: WorkflowDefinition) => this.#remembered(workflow),
         parking: new Parking<Resident>(),
+        finished: new FinishedRuns(),
       }
       executed.set(carrierOf(store, definition.options.version), ports)
     }

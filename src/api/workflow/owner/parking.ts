@@ -1,12 +1,18 @@
-/** Keeps the latest waiting runs of a workflow in memory, so that they go on without a replay. */
+/** Keeps the latest idle runs of a workflow in memory, so that they need no replay. */
 
-const MOST_RUNS = 2000
-const MOST_BYTES = 64 * 1024 * 1024
+type Room = Readonly<Record<'runs' | 'bytes', number>>
+
+const FOR_WAITING: Room = { runs: 2000, bytes: 64 * 1024 * 1024 }
 
 export class Parking<Run> {
   /** The size of each run's history and the function that evicts it, the longest waiting run first. */
   readonly #runs = new Map<Run, { readonly bytes: number; readonly evict: () => void }>()
+  readonly #most: Room
   #bytes = 0
+
+  constructor(most: Room = FOR_WAITING) {
+    this.#most = most
+  }
 
   add(run: Run, bytes: number, evict: () => void): void {
     this.delete(run)
@@ -26,6 +32,6 @@ export class Parking<Run> {
   }
 
   get #isFull(): boolean {
-    return this.#runs.size > MOST_RUNS || this.#bytes > MOST_BYTES
+    return this.#runs.size > this.#most.runs || this.#bytes > this.#most.bytes
   }
 }

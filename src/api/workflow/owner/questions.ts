@@ -1,6 +1,7 @@
 /** Answers the calls that need the code or the next change of a run: updates, queries, and waits for its stream. */
 
 import { TroupeError } from '../../../base/error.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
 import type { End } from '../history/changes.ts'
 import { changeFor, checkRoom, notFound, tooLate } from '../history/commands.ts'
 import type { Draft } from '../history/draft.ts'
@@ -10,6 +11,9 @@ import type { SentSignal, Start } from '../history/mail.ts'
 import type { Replay } from '../replay/replay.ts'
 import { noAnswer, type RequestKind } from '../replay/requests.ts'
 import { enter, type RunHost, replayOf } from '../run/host.ts'
+import type { FinishedRuns } from './finished-runs.ts'
+
+type QueryHost = RunHost & { readonly finished: FinishedRuns }
 
 export interface Asked extends SentSignal {
   readonly type: RequestKind
@@ -58,12 +62,25 @@ export function answerTo(
   return hasEnded(head) ? noAnswer(name, store.values) : undefined
 }
 
-/** A run whose code is not in memory, such as one that has ended, is replayed for the query. */
-export async function answerQuery(host: RunHost, asked: Asked, draft: Draft, live?: Replay): Promise<End> {
-  const { head, id } = draft
+/** A run whose code is not in memory is replayed for the query. */
+export async function answerQuery(host: QueryHost, asked: Asked, draft: Draft, live?: Replay): Promise<End> {
+  const { head, id, history } = draft
   if (head === undefined) throw notFound(host.store.nameOf(id))
   if (head.state === 'queued' || isTooNew(host, head)) throw notNow(host, asked, id, head)
-  const replay = live ?? (await replayOf(host, { id, head, history: draft.history }))
+  const replay =
+    live ??
+    (await (hasEnded(head) ? host.finished.replay(host, id, head, history) : replayOf(host, { id, head, history })))
+  return answerOf(host, asked, { id, head }, replay)
+}
+
+/** Resolves with undefined unless the stored run is a finished one whose code is still in memory. */
+export async function answerAgain(host: QueryHost, asked: Asked, id: string): Promise<End | undefined> {
+  const { head } = await host.store.readHead(id, NO_OPTIONS)
+  const replay = await host.finished.find(id, head)
+  return head && replay && answerOf(host, asked, { id, head }, replay)
+}
+
+function answerOf(host: RunHost, asked: Asked, { id, head }: { id: string; head: Head }, replay: Replay): End {
   if (replay.divergence !== undefined) throw replay.divergence
   if (!replay.hasBegun) throw notNow(host, asked, id, head)
   return enter(host, id, () => replay.requests.consider('query', asked.name, asked.value))

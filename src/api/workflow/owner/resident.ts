@@ -15,6 +15,7 @@ import type { Replay } from '../replay/replay.ts'
 import { activate } from '../run/activation.ts'
 import { Execution } from '../run/execution.ts'
 import type { RunHost } from '../run/host.ts'
+import type { FinishedRuns } from './finished-runs.ts'
 import { type Asked, answerQuery, isTooNew, offerUpdate } from './questions.ts'
 import { RunPermit } from './run-permit.ts'
 
@@ -23,6 +24,7 @@ const MOST_POSTPONED = 8
 
 export interface Home extends RunHost {
   readonly writer: Writer
+  readonly finished: FinishedRuns
   /** Offers the shard to the programs with a newer version, from now on. */
   yieldToNewer(): void
   /** Called when a run has changed, or has nothing to do for now. */

@@ -21,8 +21,9 @@ import { endOf, type RunStore } from '../history/store.ts'
 import { checked } from '../run/checked.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { RunObserver } from '../run/observer.ts'
+import type { FinishedRuns } from './finished-runs.ts'
 import type { Parking } from './parking.ts'
-import { type Asked, answerTo, type Question } from './questions.ts'
+import { type Asked, answerAgain, answerTo, type Question } from './questions.ts'
 import { Recovery } from './recovery.ts'
 import { type Home, Resident } from './resident.ts'
 
@@ -41,6 +42,7 @@ export interface ShardPorts {
   readonly parts: WorkflowParts
   readonly observer: RunObserver
   readonly parking: Parking<Resident>
+  readonly finished: FinishedRuns
 }
 
 export class ShardRuns implements Residents, Home {
@@ -50,6 +52,7 @@ export class ShardRuns implements Residents, Home {
   readonly parts: WorkflowParts
   readonly observer: RunObserver
   readonly runsOf: Home['runsOf']
+  readonly finished: FinishedRuns
   readonly writer: Writer
   isRecovering = true
   readonly #recovery: Recovery
@@ -61,7 +64,8 @@ export class ShardRuns implements Residents, Home {
   readonly #unlisten: readonly (() => void)[]
   #isYielding = false
 
-  constructor({ definition, store, parts, observer, parking, runsOf }: ShardPorts, shard: OwnedShard) {
+  constructor({ definition, store, parts, observer, parking, finished, runsOf }: ShardPorts, shard: OwnedShard) {
+    this.finished = finished
     this.runsOf = runsOf
     this.definition = definition
     this.store = store
@@ -203,9 +207,15 @@ export class ShardRuns implements Residents, Home {
     if (question?.type === 'entry')
       return this.#await(request, (head) => hasEnded(head) || (head.stream?.length ?? 0) > question.offset || undefined)
     if (question?.type === 'update') return this.#update(request, question)
-    if (question?.type === 'query') return request.resolve(await this.#residentOf(id).query(question, request))
+    if (question?.type === 'query') return this.#query(request, question)
     const command = 'isUnchecked' in given ? await checked(this.definition, given, this.store.values) : given
     request.resolve(await this.#residentOf(id).command(command, request))
+  }
+
+  async #query(request: Request, asked: Asked): Promise<void> {
+    const { id } = request
+    const known = this.finished.has(id) ? await answerAgain(this, asked, id) : undefined
+    request.resolve(known ?? (await this.#residentOf(id).query(asked, request)))
   }
 
   async #update(request: Request, asked: Asked): Promise<void> {
