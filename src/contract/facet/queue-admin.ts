@@ -152,6 +152,8 @@ export interface PeekRange {
   readonly after?: string
   /** The key that the caller looks for. An engine may leave out the messages of other keys. */
   readonly key?: string
+  /** @internal Whether the message `after` has this `key`, so that an engine need not search its other shards. */
+  readonly isAfterKey?: boolean
 }
 
 /** Access to single messages that wait, are with a worker, or are dead letters. */

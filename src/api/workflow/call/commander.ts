@@ -13,13 +13,14 @@ import { nameFrom } from '../../../contract/convention/spread.ts'
 import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { writeTraceparent } from '../../../telemetry/span.ts'
 import { traceWork } from '../../../telemetry/trace/traced-work.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import type { EntityRouter } from '../../entity/call/router.ts'
 import type { EntityNetwork } from '../../entity/peer/network.ts'
 import type { End } from '../history/changes.ts'
 import { changeFor, notFound } from '../history/commands.ts'
 import { type Head, hasEnded } from '../history/head.ts'
-import { type Command, NO_COMMAND, type Start } from '../history/mail.ts'
+import { type Command, NO_COMMAND, type Outcome, type Start } from '../history/mail.ts'
 import { type Change, RunLog } from '../history/run-log.ts'
 import { endOf, type RunStore } from '../history/store.ts'
 import type { Asked } from '../owner/questions.ts'
@@ -210,6 +211,13 @@ export class Commander {
   tellOwner(id: string, command: Command, options: CallOptions, placed?: () => void): Promise<boolean> {
     this.#parts.activity?.touch(this.store.workflow, id)
     return this.#call(id, { handler: COMMAND, input: [command], placed }, options) as Promise<boolean>
+  }
+
+  /** Resolves with the number of unfinished children. An owner of version 0.5.0 takes only the first, and gives no number. */
+  async tellOutcomes(id: string, first: Outcome, more: readonly Outcome[]): Promise<number | undefined> {
+    this.#parts.activity?.touch(this.store.workflow, id)
+    const open = await this.#call(id, { handler: COMMAND, input: [first, { type: 'outcomes', more }] }, NO_OPTIONS)
+    return typeof open === 'number' ? open : undefined
   }
 
   /** Commits a change without the owner. The change must send the message that lets the owner read the run again. */

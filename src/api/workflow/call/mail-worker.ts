@@ -23,6 +23,7 @@ import { LargeValues } from '../large/values.ts'
 import { Gate, stalledGates } from '../owner/gate.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
+import { deliverOutcomes } from './outcomes.ts'
 import { retryChild } from './retry.ts'
 
 const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
@@ -89,6 +90,10 @@ export class MailWorker {
       return this.#postpone(key, mail.alarm, context)
     if (mail.type === 'wake' && mail.fork !== undefined) return this.#sweep(key, mail.fork)
     if (mail.type === 'start' && mail.isReport === true) return this.#notApplied(key, mail, context)
+    if (mail.type === 'outcome' && mail.mayJoin === true)
+      return deliverOutcomes(this.#commander, { id, key, value: mail, sentAt }).catch((error: unknown) => {
+        if (!isRefusal(error)) throw error
+      })
     if (mail.type === 'outcome') await new LargeValues(this.#commander.store).adopt(mail.value, mail.parent)
     if (mail.type === 'signal' || mail.type === 'outcome')
       return this.#deliver(key, { ...mail, sentAt: Math.floor(sentAt) }, context)

@@ -10,12 +10,14 @@ import type { Draft } from './draft.ts'
 import { type Head, hasEnded, NONE, type Parent, type Unread } from './head.ts'
 import { RUN_TICKET } from './history.ts'
 import { alarmDelay, leaving, type Ticket } from './mail.ts'
-import { type HistoryRecord, isInput, recordsOf } from './record.ts'
+import { type HistoryRecord, isInput, recordsOf, referenceIn } from './record.ts'
 import type { RunValues } from './values.ts'
 
 /** The most names in `Head.unread`. The signals of further names count under `OTHER_NAMES`. */
 const UNREAD_NAMES = 8
 const OTHER_NAMES = '…'
+/** The most bytes of an outcome that reaches its parent together with others. */
+const JOINING_BYTES = 65_536
 
 /** The `child` of a `spawn`. */
 export interface Child {
@@ -158,6 +160,8 @@ export function finish(draft: Draft, { state, value }: End, values: RunValues): 
   if (parent === undefined) return
   const { records, firstNonce } = draft.history
   const source = records.findLast(isInput)?.id ?? (draft.head?.nonce === firstNonce ? undefined : draft.head?.nonce)
-  const mail = { type: 'outcome', parent, isDone, value, source } as const
+  const isSmall = value.length <= JOINING_BYTES && referenceIn(value) === undefined
+  const mayJoin = isSmall && source === undefined && !records.concat(draft.records).some(({ type }) => type === 'sent')
+  const mail = { type: 'outcome', parent, isDone, value, source, mayJoin } as const
   draft.letters.push({ workflow: parent.workflow, key: parent.id, mail })
 }

@@ -85,6 +85,8 @@ export type Command =
       readonly source?: number | undefined
       readonly sentAt?: WallMillis
       readonly value: Uint8Array
+      /** Whether it may reach the parent before its message is delivered. It is small, and follows from no other message. */
+      readonly mayJoin?: boolean
     }
   | { readonly type: 'permit'; readonly ticket: Ticket }
   /** With `alarm: 0`, another program has changed the run. `fork` names pages that are left over unless the run has them. */
@@ -97,6 +99,7 @@ export type Command =
     }
 
 export type Start = Extract<Command, { type: 'start' }>
+export type Outcome = Extract<Command, { type: 'outcome' }>
 
 /** No run has this alarm, so the command does nothing. It carries messages that are no commands. */
 export const NO_COMMAND = { type: 'wake', alarm: 1 } as const

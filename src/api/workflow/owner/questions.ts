@@ -7,7 +7,7 @@ import { changeFor, checkRoom, notFound, tooLate } from '../history/commands.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { RunHistory } from '../history/history.ts'
-import type { SentSignal, Start } from '../history/mail.ts'
+import type { Outcome, SentSignal, Start } from '../history/mail.ts'
 import type { Replay } from '../replay/replay.ts'
 import { noAnswer, type RequestKind } from '../replay/requests.ts'
 import { enter, type RunHost, replayOf } from '../run/host.ts'
@@ -21,8 +21,12 @@ export interface Asked extends SentSignal {
   readonly start?: Start
 }
 
-/** A wait for the entry of the stream with this offset, or for the end of the run. */
-export type Question = Asked | { readonly type: 'entry'; readonly offset: number }
+export type Question =
+  | Asked
+  /** A wait for the entry of the stream with this offset, or for the end of the run. */
+  | { readonly type: 'entry'; readonly offset: number }
+  /** Follows an outcome, brings further ones, and asks for the number of unfinished children. */
+  | { readonly type: 'outcomes'; readonly more: readonly Outcome[] }
 
 /**
  * Adds an update that the code accepts. Returns a refusal of the application, or the head whose state or history

@@ -208,8 +208,15 @@ export class ShardRuns implements Residents, Home {
       return this.#await(request, (head) => hasEnded(head) || (head.stream?.length ?? 0) > question.offset || undefined)
     if (question?.type === 'update') return this.#update(request, question)
     if (question?.type === 'query') return this.#query(request, question)
+    if (question?.type === 'outcomes') return this.#outcomes(request, [given, ...question.more])
     const command = 'isUnchecked' in given ? await checked(this.definition, given, this.store.values) : given
     request.resolve(await this.#residentOf(id).command(command, request))
+  }
+
+  async #outcomes(request: Request, outcomes: readonly Command[]): Promise<void> {
+    const resident = this.#residentOf(request.id)
+    await Promise.all(outcomes.map((outcome) => resident.command(outcome, request)))
+    request.resolve(resident.log.history.children.size)
   }
 
   async #query(request: Request, asked: Asked): Promise<void> {

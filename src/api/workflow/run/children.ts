@@ -45,6 +45,11 @@ export class Children {
     return !this.#ports.log.history.has({ type: 'sent', call: key })
   }
 
+  /** Whether a busy call only stores the start of its child. The run can begin to wait in the same commit. */
+  onlyStarts({ child }: Call, stop: Cancellation | undefined): boolean {
+    return child?.isDetached === false && stop === undefined && this.#ports.host.runsOf(child.definition).programs > 0
+  }
+
   /** Returns when the call needs attention again. */
   serve(call: Call, stop: Cancellation | undefined, now: WallMillis): WallMillis {
     const ports = this.#ports

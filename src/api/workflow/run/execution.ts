@@ -64,6 +64,8 @@ interface Survey {
   isActive: boolean
   /** The earliest time at which a call needs attention. */
   wakeAt: WallMillis
+  /** The children whose starts are being committed. */
+  readonly starts: Call[]
   /** The wait whose time was over first. Its record also ends the others. */
   due?: Call
   /** The deadline before which the run must read its messages. */
@@ -249,7 +251,7 @@ export class Execution {
     else if (ending !== undefined) this.#end(ending)
     else if (obstacle !== undefined) this.#halt('stuck', obstacle)
     else {
-      const survey: Survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
+      const survey: Survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY, starts: [] }
       if (this.#isLate(survey) || this.#hasStaleTickets()) return
       for (const call of this.replay.open.values())
         if (saved === undefined || saved.call === call.key || call.isBusy) this.#serve(call, survey)
@@ -306,7 +308,9 @@ export class Execution {
     if (call.work !== undefined) this.#serveStep(call, call.work, survey)
     else if (call.isWait) this.#serveWait(call, survey)
     else survey.wakeAt = Math.min(survey.wakeAt, this.#children.serve(call, this.replay.stopOf(call), survey.now))
-    survey.isActive ||= call.isBusy
+    if (!call.isBusy || survey.isActive) return
+    if (call.child !== undefined && this.#children.onlyStarts(call, this.replay.stopOf(call))) survey.starts.push(call)
+    else survey.isActive = true
   }
 
   #serveWait(call: Call, survey: Survey): void {
@@ -543,7 +547,7 @@ export class Execution {
         this.#next = outcome
         this.poke()
       })
-    const survey: Survey = { now: this.#now(), isActive: true, wakeAt: this.#deadline }
+    const survey: Survey = { now: this.#now(), isActive: true, wakeAt: this.#deadline, starts: [] }
     // A `timeout` or a cancellation does not wait for the schema.
     if (typeof next !== 'object') {
       if (next === undefined || !this.#isLate(survey)) this.#arm(survey)
@@ -617,7 +621,7 @@ export class Execution {
   }
 
   /** Stores the status if it has changed. A run begins to wait only if no record has come meanwhile. */
-  #report({ now, isActive, wakeAt, overdue }: Survey): void {
+  #report({ now, isActive, wakeAt, overdue, starts }: Survey): void {
     const { head } = this.#log
     const { position, open } = this.replay
     if (head === undefined) return
@@ -633,8 +637,9 @@ export class Execution {
     const labels = this.#labels()
     if (isSame && !needsAlarm(head) && labels === undefined) return
     this.#conclude((draft) => {
-      const hasNews = draft.head?.noted !== head.noted || !this.#recordsFrom(position, draft).every(isInert)
-      if (state !== 'running' && hasNews) return
+      const records = this.#recordsFrom(position, draft)
+      const hasNews = draft.head?.noted !== head.noted || records.some((it) => !isInert(it) && it.type !== 'spawn')
+      if (state !== 'running' && (hasNews || !starts.every(({ key }) => draft.has({ type: 'spawn', call: key })))) return
       if (labels !== undefined) draft.change({ labels })
       draft.change({ state, error, progress, waitsFor })
       // The former alarm may have rung since the look at the calls.

@@ -211,12 +211,13 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   async *peek(
     queue: string,
     state: 'waiting' | 'delayed' | 'dead',
-    { limit, after: last, key, ...options }: CallOptions & PeekRange,
+    { limit, after: last, key, isAfterKey, ...options }: CallOptions & PeekRange,
   ): AsyncIterable<InspectedMessage> {
     const groups = await this.#router.whenReady(options)
     const begin = last === undefined ? { shard: 0, number: 0 } : readMessageId(last, groups.length)
     let left = limit
-    for (let { shard } = begin; shard < groups.length; shard++) {
+    const end = isAfterKey === true ? begin.shard + 1 : groups.length
+    for (let { shard } = begin; shard < end; shard++) {
       for (let after = shard === begin.shard ? begin.number : 0; left > 0;) {
         const page = { after, limit: Math.min(left, PAGE_LIMIT), key }
         const value = this.#router.bodies.write((writer) => encodePeek(writer, queue, state, page))
