@@ -35,6 +35,7 @@ export function within<Result>(
   { signal, deadline, outcome = 'failed' }: CallEnd,
   parts: TimePorts,
 ): Promise<Result> {
+  if (signal === undefined && deadline === Number.POSITIVE_INFINITY) return Promise.resolve(promised)
   return new Promise((resolve, reject) => {
     const end = <Value>(settle: (value: Value) => void, value: Value): void => {
       timer?.cancel()

@@ -145,6 +145,7 @@ export function readEntries(bytes: Uint8Array): (StreamEntry & { readonly offset
 
 /** About the stored size of a record. */
 export function sizeOf(record: HistoryRecord): number {
+  if (record.type === 'done' && record.large === undefined) return ROW_BYTES + record.call.length + record.value.length
   const { subject, bytes } = rowOf(record)
   return ROW_BYTES + subject.length + bytes.length
 }

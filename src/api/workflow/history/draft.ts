@@ -25,6 +25,7 @@ const LETTER_FACTOR = 128
 /** Further notes become records of the history. */
 const MOST_NOTE_BYTES = 256 * 1024
 const CANCEL = { type: 'cancel' } as const
+const CANCEL_IDENTITY = identityOf(CANCEL)
 
 export class Draft {
   readonly workflow: string
@@ -64,19 +65,20 @@ export class Draft {
 
   /** Whether the commit brings the run nearer to its end, so that an engine without room must take it. */
   get isRelief(): boolean {
-    return this.isStopping || this.has(CANCEL)
+    return this.isStopping || this.has(CANCEL, CANCEL_IDENTITY)
   }
 
-  has(key: RecordKey): boolean {
-    return this.history.has(key) || this.#identities?.has(identityOf(key)) === true
+  has(key: RecordKey, identity: string = identityOf(key)): boolean {
+    return this.history.has(key, identity) || this.#identities?.has(identity) === true
   }
 
   /** Adds a record. Returns false if the run has it already. */
   add(record: NewRecord): boolean {
-    if (this.has(record)) return false
+    const identity = identityOf(record)
+    if (this.has(record, identity)) return false
     const added = recordOf(record, this.now)
     this.#identities ??= new Set()
-    this.#identities.add(identityOf(added))
+    this.#identities.add(identity)
     this.#bytes += sizeOf(added)
     const { notes = NONE } = this.head ?? {}
     if (this.history.isNote(added) && !this.records.some((other) => endedBy(other) === added.call)) this.#note(added)

@@ -49,7 +49,8 @@ export interface Stream extends PagedLog {
 /** How many signals of each name the code has not read. */
 export type Unread = readonly (readonly [name: string, count: number])[]
 
-export const NONE: readonly never[] = Object.freeze([])
+/** It is not frozen, because loops over a frozen array are slow. */
+export const NONE: readonly never[] = []
 
 export interface Head {
   readonly state: RunState
@@ -143,9 +144,17 @@ export function encodeHead(head: Head, writer: ByteWriter): Uint8Array {
   writer.raw(head.tail)
   const end = writer.length
   writer.u8(RUN_STATES.indexOf(head.state))
-  for (const number of [head.version, head.salt, head.pages, head.steps]) writer.u32(number)
-  for (const number of [head.nonce, head.seed, head.inputHash, head.startedAt, head.changedAt, head.keep, head.alarm])
-    writer.f64(number)
+  writer.u32(head.version)
+  writer.u32(head.salt)
+  writer.u32(head.pages)
+  writer.u32(head.steps)
+  writer.f64(head.nonce)
+  writer.f64(head.seed)
+  writer.f64(head.inputHash)
+  writer.f64(head.startedAt)
+  writer.f64(head.changedAt)
+  writer.f64(head.keep)
+  writer.f64(head.alarm)
   writer.text(head.parent === undefined ? '' : JSON.stringify(head.parent))
   writer.text(head.trace)
   writer.u8(head.waitsFor.length)
@@ -159,7 +168,9 @@ export function encodeHead(head: Head, writer: ByteWriter): Uint8Array {
 
 /** Version 0.3.0 neither reads nor writes these fields. */
 function writeAdditions({ timeout, givenHash, noted, unread, labels, stream, notes }: Head, writer: ByteWriter): void {
-  for (const number of [timeout, givenHash, noted]) writer.f64(number)
+  writer.f64(timeout)
+  writer.f64(givenHash)
+  writer.f64(noted)
   writer.u8(unread.length)
   for (const [name, count] of unread) {
     writer.text(name)

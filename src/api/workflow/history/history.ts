@@ -32,6 +32,8 @@ export class RunHistory {
   /** The size of the largest result outside the history, which the code may keep in memory. */
   largest = 0
   hasSignals = false
+  /** The version in the record `rules`, which runs of early versions lack. */
+  namedRules: number | undefined
   /** See `Head.notes`. */
   notes: readonly Note[] = NONE
   /** The latest retry of the whole run. */
@@ -57,7 +59,7 @@ export class RunHistory {
 
   /** The version of the run's rules. Ask only once a program has taken the run. */
   get rules(): number {
-    return this.find({ type: 'rules' })?.version ?? unnamedRulesOf(this.records)
+    return this.namedRules ?? unnamedRulesOf(this.records)
   }
 
   /** The nonce of the message or fork that has started the run, or 0. */
@@ -65,8 +67,8 @@ export class RunHistory {
     return this.find({ type: 'start' })?.firstNonce ?? 0
   }
 
-  has(key: RecordKey): boolean {
-    if (this.#byIdentity.has(identityOf(key))) return true
+  has(key: RecordKey, identity: string = identityOf(key)): boolean {
+    if (this.#byIdentity.has(identity)) return true
     const { type, call = '', id, attempt = 0 } = key
     if (isOutcome(key)) return attempt <= (this.latest('retry', call)?.attempt ?? -1)
     const note = this.#latest.get(call)?.get(type)
@@ -98,6 +100,7 @@ export class RunHistory {
     this.largest = Math.max(this.largest, largeOf(record)?.bytes ?? 0)
     this.hasSignals ||= type === 'signal'
     if (isCounted(record)) this.steps++
+    if (type === 'rules') this.namedRules = record.version
     if (type === 'failed') this.earliest = Math.max(this.earliest, seenAt(record))
     if (type === 'retried') [this.retried, this.saved] = [record, new Map()]
     else if (type === 'saved') for (const each of readRecords(record.record)) this.saved?.set(savedKey(each), each)

@@ -133,7 +133,7 @@ export interface StreamEntry {
 }
 
 export function recordOf<Given extends NewRecord>(record: Given, now: WallMillis): Given & Stamp {
-  return Object.assign({}, record, { at: Math.min(now, record.at ?? now), isFormer: false })
+  return { ...record, at: Math.min(now, record.at ?? now), isFormer: false }
 }
 
 export function recordsOf<Type extends RecordType>(

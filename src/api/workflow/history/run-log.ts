@@ -155,7 +155,8 @@ export class RunLog {
     this.#plan(draft, taken)
     if (draft.head === undefined || (draft.head === former.head && draft.records.length === 0)) return true
     // Once this version adds records to a run of an earlier one, they no longer show which version has begun it.
-    if (draft.head.version > 0 && draft.records.length > 0 && !hasEnded(draft.head))
+    const lacksRules = draft.history.namedRules === undefined && draft.head.version > 0
+    if (lacksRules && draft.records.length > 0 && !hasEnded(draft.head))
       draft.add({ type: 'rules', version: draft.history.rules })
     const { effects, head, bytes } = this.#store.seal(former, draft, draft.head, shards)
     const { commit, options } = this.#writer

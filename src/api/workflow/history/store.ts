@@ -25,7 +25,7 @@ import {
   type Stream,
   tailOf,
 } from './head.ts'
-import { isCounted } from './history.ts'
+import { isCounted, type RunHistory } from './history.ts'
 import { index, unindex } from './index-entry.ts'
 import { NO_COMMAND, PLACEMENT, Post } from './mail.ts'
 import type { HistoryRecord, StreamEntry } from './record.ts'
@@ -218,9 +218,10 @@ export class RunStore {
   }
 }
 
-/** Returns how a run has ended. */
-export function endOf({ state, tail }: Head): End {
-  return { state, value: readRecords(tail).findLast((record) => record.type === 'end')?.value ?? NO_BYTES }
+/** Returns how a run has ended. With its history, nothing has to be decoded. */
+export function endOf({ state, tail }: Head, history?: RunHistory): End {
+  const records = history?.records ?? readRecords(tail)
+  return { state, value: records.findLast((record) => record.type === 'end')?.value ?? NO_BYTES }
 }
 
 function expire(draft: Draft, log: PagedLog | undefined, keep: Millis): void {

@@ -1,6 +1,7 @@
 /** The runs of a workflow in one shard, while this program owns it. */
 
 import { withJitter } from '../../../base/backoff.ts'
+import { TurnoverMap } from '../../../base/collection/turnover.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
@@ -58,9 +59,9 @@ export class ShardRuns implements Residents, Home {
   readonly #recovery: Recovery
   readonly #shard: OwnedShard
   readonly #parking: Parking<Resident>
-  readonly #residents = new Map<string, Resident>()
+  readonly #residents = new TurnoverMap<string, Resident>()
   /** The calls that wait for a change of a run. */
-  readonly #waiting = new Map<string, Map<Request, Look>>()
+  readonly #waiting = new TurnoverMap<string, Map<Request, Look>>()
   readonly #unlisten: readonly (() => void)[]
   #isYielding = false
 
@@ -202,7 +203,7 @@ export class ShardRuns implements Residents, Home {
     const { id, handler } = request
     // Calls alone must not keep a straggler here.
     if (this.#shard.keeps(id) && !this.#hasAttempts(id)) return request.moved()
-    if (handler === AWAIT_END) return this.#await(request, (head) => (hasEnded(head) ? endOf(head) : undefined))
+    if (handler === AWAIT_END) return this.#await(request, (head, history) => (hasEnded(head) ? endOf(head, history) : undefined))
     const [given, question] = request.input as [Command, Question?]
     if (question?.type === 'entry')
       return this.#await(request, (head) => hasEnded(head) || (head.stream?.length ?? 0) > question.offset || undefined)
@@ -244,7 +245,7 @@ export class ShardRuns implements Residents, Home {
   }
 
   /** Answers a call as soon as `answerOf` has an answer; with undefined if the run does not exist. */
-  async #await(request: Request, answerOf: (head: Head) => unknown): Promise<void> {
+  async #await(request: Request, answerOf: (head: Head, history?: RunHistory) => unknown): Promise<void> {
     const { id } = request
     const look = answering(request, answerOf)
     this.#keep(request, look)
