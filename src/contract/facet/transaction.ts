@@ -78,6 +78,8 @@ export interface Shards {
   readonly keys: readonly string[]
   /** The shard of a key, as a position in `keys`. */
   shardOf(key: string): number
+  /** @internal Returns a faster `shardOf` for the keys with this prefix, which gets the rest of a key. */
+  after?(prefix: string): (rest: string) => number
   /**
    * Whether the node of this program leads the shard, so that transactions there reach the leader soonest. Undefined
    * while no leader is known.

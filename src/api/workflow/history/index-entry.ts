@@ -89,7 +89,8 @@ function stemOf({ workflow, id }: Indexing['draft'], { state, startedAt }: Head)
 /** Finds the ending with which a key of an index lies in the run's own shard. Commits and moves then need only that shard. */
 function saltOf(stem: string, id: string, shards: Shards): number {
   const shard = shards.shardOf(id)
-  for (let salt = 0; salt < 32 * shards.keys.length; salt++) if (shards.shardOf(stem + salt) === shard) return salt
+  const shardWith = shards.after?.(stem) ?? ((rest: string): number => shards.shardOf(stem + rest))
+  for (let salt = 0; salt < 32 * shards.keys.length; salt++) if (shardWith(String(salt)) === shard) return salt
   return 0
 }
 

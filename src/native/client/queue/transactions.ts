@@ -32,6 +32,7 @@ import { lifetimeOf } from '../../format/command/key.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/lease.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT } from '../../format/command/transaction.ts'
+import { shardsAfter } from '../../format/sharding/hash.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import type { Decide } from '../commit/commits.ts'
 import { writeFenced } from '../commit/guarded.ts'
@@ -84,7 +85,8 @@ export class NativeTransactions implements Transactions {
       (key) => this.#router.shardOf(map, key),
       (shard) => this.#router.isNear(shard),
     )
-    return { ...shards, isDown: (shard) => this.#router.isDown(shard), isSlow: () => this.#router.isSlow }
+    const after: Shards['after'] = (prefix) => shardsAfter(this.#router.shards.length, map, prefix)
+    return { ...shards, ...(!isRanged(map) && { after }), isDown: (shard) => this.#router.isDown(shard), isSlow: () => this.#router.isSlow }
   }
 
   commit(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {

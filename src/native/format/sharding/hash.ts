@@ -30,6 +30,12 @@ export class HashSharding {
   }
 }
 
+/** Like `HashSharding.shardOf` for keys with one prefix, which is hashed only once. */
+export function shardsAfter(shards: number, map: string, prefix: string): (rest: string) => number {
+  const hash = new PrefixedHash(`${placementOf(map)}\0${prefix}`)
+  return (rest) => hash.of(rest) % shards
+}
+
 function placementOf(name: string): string {
   const at = name.lastIndexOf('@')
   if (at >= 0) return name.slice(at + 1)
