@@ -39,6 +39,14 @@ export const KEY_CASES: readonly Case[] = casesOf({
     await held.reject('rejected', bytes('{}'), {})
     await send(scene, 'a4')
   },
+  async '`peek` with `isAfterKey` shows the later messages of a key in their order'(context) {
+    const scene = keyed(context)
+    const after = await scene.send('a1', { key: 'a' })
+    await send(scene, 'b1 a2 c1 a3 d1')
+    const range = { limit: 100, key: 'a', after, isAfterKey: true }
+    const later = await Array.fromAsync(scene.driver.messages.peek(scene.name, 'waiting', range))
+    checkEqual(texts(later.filter(({ key }) => key === 'a')), ['a2', 'a3'], 'messages')
+  },
   async 'a sender that waits for room in its key holds up no other key'(context) {
     const scene = keyed(context, { keyLimit: 1, overflow: 'block' })
     await send(scene, 'a1')

@@ -225,6 +225,14 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
     const shards = await driver.transactions.shards(name, {})
     const found = shards.keys.map((key) => shards.shardOf(key))
     checkEqual(found, [...shards.keys.keys()], 'the shards of the keys')
+    for (const prefix of shards.after === undefined ? [] : ['', 'a b\0', 'größer']) {
+      const expected = shards.keys.map((rest) => shards.shardOf(prefix + rest))
+      checkEqual(
+        shards.keys.map((rest) => shards.after?.(prefix)(rest)),
+        expected,
+        'the shards after a prefix',
+      )
+    }
   },
   async 'a transaction is FENCED as soon as a lock in its shard is released'(context) {
     const hold = await lockBeside(context)

@@ -91,9 +91,7 @@ export class MailWorker {
     if (mail.type === 'wake' && mail.fork !== undefined) return this.#sweep(key, mail.fork)
     if (mail.type === 'start' && mail.isReport === true) return this.#notApplied(key, mail, context)
     if (mail.type === 'outcome' && mail.mayJoin === true)
-      return deliverOutcomes(this.#commander, { id, key, value: mail, sentAt }).catch((error: unknown) => {
-        if (!isRefusal(error)) throw error
-      })
+      return deliverOutcomes(this.#commander, { id, key, value: mail, sentAt })
     if (mail.type === 'outcome') await new LargeValues(this.#commander.store).adopt(mail.value, mail.parent)
     if (mail.type === 'signal' || mail.type === 'outcome')
       return this.#deliver(key, { ...mail, sentAt: Math.floor(sentAt) }, context)

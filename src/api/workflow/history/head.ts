@@ -49,8 +49,7 @@ export interface Stream extends PagedLog {
 /** How many signals of each name the code has not read. */
 export type Unread = readonly (readonly [name: string, count: number])[]
 
-/** It is not frozen, because loops over a frozen array are slow. */
-export const NONE: readonly never[] = []
+export const NONE: readonly never[] = Object.freeze([])
 
 export interface Head {
   readonly state: RunState

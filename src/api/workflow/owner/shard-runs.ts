@@ -203,7 +203,8 @@ export class ShardRuns implements Residents, Home {
     const { id, handler } = request
     // Calls alone must not keep a straggler here.
     if (this.#shard.keeps(id) && !this.#hasAttempts(id)) return request.moved()
-    if (handler === AWAIT_END) return this.#await(request, (head, history) => (hasEnded(head) ? endOf(head, history) : undefined))
+    if (handler === AWAIT_END)
+      return this.#await(request, (head, history) => (hasEnded(head) ? endOf(head, history) : undefined))
     const [given, question] = request.input as [Command, Question?]
     if (question?.type === 'entry')
       return this.#await(request, (head) => hasEnded(head) || (head.stream?.length ?? 0) > question.offset || undefined)

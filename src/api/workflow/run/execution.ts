@@ -639,7 +639,8 @@ export class Execution {
     this.#conclude((draft) => {
       const records = this.#recordsFrom(position, draft)
       const hasNews = draft.head?.noted !== head.noted || records.some((it) => !isInert(it) && it.type !== 'spawn')
-      if (state !== 'running' && (hasNews || !starts.every(({ key }) => draft.has({ type: 'spawn', call: key })))) return
+      if (state !== 'running' && (hasNews || !starts.every(({ key }) => draft.has({ type: 'spawn', call: key }))))
+        return
       if (labels !== undefined) draft.change({ labels })
       draft.change({ state, error, progress, waitsFor })
       // The former alarm may have rung since the look at the calls.

@@ -86,7 +86,12 @@ export class NativeTransactions implements Transactions {
       (shard) => this.#router.isNear(shard),
     )
     const after: Shards['after'] = (prefix) => shardsAfter(this.#router.shards.length, map, prefix)
-    return { ...shards, ...(!isRanged(map) && { after }), isDown: (shard) => this.#router.isDown(shard), isSlow: () => this.#router.isSlow }
+    return {
+      ...shards,
+      ...(!isRanged(map) && { after }),
+      isDown: (shard) => this.#router.isDown(shard),
+      isSlow: () => this.#router.isSlow,
+    }
   }
 
   commit(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
