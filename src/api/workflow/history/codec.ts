@@ -82,6 +82,11 @@ const SLOTS: { readonly [Type in RecordType]: Slots<keyof NewRecord<Type>> } = {
 
 export function rowOf(record: HistoryRecord): Row {
   const { type, at, isFormer } = record
+  // Most records are results of steps. Looking their fields up by name would take much longer.
+  if (type === 'done' && record.large === undefined && record.sentAt === undefined) {
+    const { call: subject, attempt: number, began: time = 0, value: bytes } = record
+    return { type, subject, number, at, time, nextAt: 0, bytes, isFormer }
+  }
   const slots: Slots<string> = SLOTS[type]
   const field = (name = ''): unknown => (record as Readonly<Record<string, unknown>>)[name]
   const row = {
@@ -145,7 +150,6 @@ export function readEntries(bytes: Uint8Array): (StreamEntry & { readonly offset
 
 /** About the stored size of a record. */
 export function sizeOf(record: HistoryRecord): number {
-  if (record.type === 'done' && record.large === undefined) return ROW_BYTES + record.call.length + record.value.length
   const { subject, bytes } = rowOf(record)
   return ROW_BYTES + subject.length + bytes.length
 }
