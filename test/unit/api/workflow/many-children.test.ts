@@ -2,8 +2,10 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { RELEASES } from '../../../../scripts/released/releases.mjs'
+import { deliverOutcomes } from '../../../../src/api/workflow/call/outcomes.ts'
 import { mailOf } from '../../../../src/api/workflow/history/mail.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
+import { ValueCodec } from '../../../../src/base/value/codec.ts'
 import { defineWorkflow, type Troupe, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { connectionTo } from '../entity/world.ts'
 import { loadBuild } from './random/builds.ts'
@@ -115,6 +117,20 @@ test.for<[string, (commit: () => Promise<unknown>) => Promise<never>]>([
   resume()
   expect(await stage.result(run)).toEqual(times)
   expect([failures > 1, (await run.status())?.steps, stage.done.length]).toEqual([true, 20, 20])
+})
+
+test('the messages stay if the parent has moved to a program of 0.5.0, which takes only the first outcome of a call', async () => {
+  await endedMeanwhile((run) => fanOut(run, [1000, 1001, 1002, 1003, 1004, 1005]))
+  const [{ id = '', payload = new Uint8Array(), sentAt = 0 } = {}] = await waiting()
+  const { driver } = stage.world
+  const codec = new ValueCodec()
+  const answers = [5, undefined]
+  const commander = {
+    store: { workflow: 'parent', parts: { driver, codec } },
+    tellOutcomes: async () => answers.shift(),
+  }
+  await stage.tell(deliverOutcomes(commander as never, { id, key: 'a', value: codec.decode(payload) as never, sentAt }))
+  expect([answers, (await waiting()).length]).toEqual([[], 6])
 })
 
 test('large results and errors reach the parent among small results', { tags: 'long' }, async () => {
