@@ -220,8 +220,8 @@ export class RunStore {
 
 /** Returns how a run has ended. With its history, nothing has to be decoded. */
 export function endOf({ state, tail }: Head, history?: RunHistory): End {
-  const records = history?.records ?? readRecords(tail)
-  return { state, value: records.findLast((record) => record.type === 'end')?.value ?? NO_BYTES }
+  const end = history?.find({ type: 'end' }) ?? readRecords(tail).findLast((record) => record.type === 'end')
+  return { state, value: end?.value ?? NO_BYTES }
 }
 
 function expire(draft: Draft, log: PagedLog | undefined, keep: Millis): void {
