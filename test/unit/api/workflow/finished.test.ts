@@ -94,7 +94,7 @@ test('a retried run and a fork answer for themselves', async () => {
 })
 
 test('a program that gets its shards back does not answer for a run that was replaced meanwhile', async () => {
-  const ids = [...'abcdefgh']
+  const ids = 'a b c d e f g h'.split(' ')
   for (const id of ids) await ask(await finished(id))
   const other = stage.open(flow)
   await stage.world.pass(10_000)

@@ -4,6 +4,7 @@ import { beforeEach, expect, test } from 'vitest'
 import { RELEASES } from '../../../../scripts/released/releases.mjs'
 import { deliverOutcomes } from '../../../../src/api/workflow/call/outcomes.ts'
 import { mailOf } from '../../../../src/api/workflow/history/mail.ts'
+import { required } from '../../../../src/base/assert.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'
 import { defineWorkflow, type Troupe, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
@@ -121,7 +122,7 @@ test.for<[string, (commit: () => Promise<unknown>) => Promise<never>]>([
 
 test('the messages stay if the parent has moved to a program of 0.5.0, which takes only the first outcome of a call', async () => {
   await endedMeanwhile((run) => fanOut(run, [1000, 1001, 1002, 1003, 1004, 1005]))
-  const [{ id = '', payload = new Uint8Array(), sentAt = 0 } = {}] = await waiting()
+  const { id, payload, sentAt } = required((await waiting())[0], 'a message')
   const { driver } = stage.world
   const codec = new ValueCodec()
   const answers = [5, undefined]
