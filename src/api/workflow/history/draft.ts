@@ -19,9 +19,9 @@ import {
 /** A commit takes no further changes from these sizes on. A transaction has at most 1,023 effects. */
 const MOST_RECORDS = 300
 const MOST_LETTERS = 600
-const MOST_BYTES = 8192
+const MOST_BYTES = 65_536
 /** Letters may have so many times these bytes, because the head does not keep them. */
-const LETTER_FACTOR = 128
+const LETTER_FACTOR = 16
 /** Further notes become records of the history. */
 const MOST_NOTE_BYTES = 256 * 1024
 const CANCEL = { type: 'cancel' } as const
