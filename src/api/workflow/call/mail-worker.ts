@@ -35,6 +35,8 @@ export class MailWorker {
   readonly #definition: WorkflowDefinition
   readonly #commander: Commander
   readonly #parts: WorkflowParts
+  /** The reads of parents that are under way, by their nonces. */
+  readonly #parents = new Map<number, Promise<boolean>>()
 
   constructor(definition: WorkflowDefinition, commander: Commander, parts: WorkflowParts) {
     this.#definition = definition
@@ -106,6 +108,8 @@ export class MailWorker {
    */
   async #stopOrphan(id: string, command: Command): Promise<boolean> {
     if (command.type !== 'start' && !(command.type === 'wake' && command.alarm === 0)) return false
+    if (command.type === 'start' && command.parent !== undefined && (await this.#isUnderWay(command.parent)))
+      return false
     const { head } = await this.#commander.store.readHead(id, NO_OPTIONS)
     const parent = head === undefined && command.type === 'start' ? command.parent : head?.parent
     if (parent === undefined || (head !== undefined && head.version > 0)) return false
@@ -114,6 +118,16 @@ export class MailWorker {
     const type = above?.state === 'killed' ? 'kill' : 'cancel'
     if (head !== undefined) await this.#commander.tellOwner(id, { type, number: 0, by: parent.nonce }, NO_OPTIONS)
     return head === undefined
+  }
+
+  /** The children that come during a read of their parent share it. */
+  #isUnderWay({ workflow, id, nonce }: Parent): Promise<boolean> {
+    return this.#parents.getOrInsertComputed(nonce, () =>
+      new RunStore(workflow, this.#parts)
+        .readHead(id, NO_OPTIONS)
+        .then(({ head }) => head?.nonce === nonce && !hasEnded(head))
+        .finally(() => this.#parents.delete(nonce)),
+    )
   }
 
   async #deliver(key: string, mail: Command, context: HandlerContext): Promise<void> {
