@@ -18,6 +18,8 @@ import { Site } from './harness/site.mjs'
 import { slowDownSyncs } from './harness/slow-disk.mjs'
 import { CLIENT, OURS, startAll } from './harness/systems.mjs'
 import { benchActors } from './mode/actors/actors.mjs'
+import { printBreadth } from './mode/breadth/breadth.mjs'
+import { SELECTORS } from './mode/breadth/rows.mjs'
 import { benchEntities } from './mode/entities.mjs'
 import { printEventual } from './mode/eventual.mjs'
 import { printGoals } from './mode/goals.mjs'
@@ -42,6 +44,10 @@ Modes that compare
                        Prints the ratio with its 95 % confidence interval, and whether the versions differ
   --goals              measures everything for which Troupe has a goal of speed, and prints which goals it meets. Takes
                        about 20 minutes. First build the current etcd and NATS with \`npm run engines -- --peers\`
+  --breadth            times each feature through each interface, at the sizes n and 10n, beside a plain program. Prints
+                       the processor time of all processes, its ratio and its growth, and marks rows below 0.5 or with a
+                       growth above 1.5. Takes ten minutes, and needs Linux and Redis. Its workloads are the rows, or
+                       their beginnings: api, http, cli, sse, plugin, api.map …; default 9 seconds and 3 rounds for a row
   --embedded           measures one node in the application's process, with the engine in a thread (embedded) and on the
                        event loop (inline). Compares it with the fastest durable write of the disk (disk) and with
                        appending to a file (append). Its workloads are queue.send, and queue.sendAll with --inflight
@@ -156,6 +162,7 @@ const ARGUMENTS = {
   tracing: { type: 'boolean', default: false },
   start: { type: 'boolean', default: false },
   goals: { type: 'boolean', default: false },
+  breadth: { type: 'boolean', default: false },
   growth: { type: 'boolean', default: false },
   outage: { type: 'boolean', default: false },
   engines: { type: 'string' },
@@ -173,6 +180,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void site
 try {
   if (options.syncMs > 0) slowDownSyncs(site, options.syncMs)
   if (options.goals) await printGoals(site, options)
+  else if (options.breadth) await printBreadth(site, options)
   else if (options.growth) await printGrowth(site, options)
   else if (options.actors) await benchActors(options)
   else if (options.entities) await benchEntities(site, CLIENT, options)
@@ -214,17 +222,24 @@ function benchEngines(names, seconds, rounds = '5') {
   process.exit(status ?? 1)
 }
 
-/** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean, workflows: boolean, postgres: boolean, eventual: boolean, start: boolean }} values */
-function usualRounds({ against, tracing, outage, actors, entities, workflows, postgres, eventual, start }) {
+/** @param {{ idle: string, breadth: boolean }} values */
+function usualSeconds({ idle, breadth }) {
+  if (breadth) return 9
+  return idle === '0' ? 5 : 60
+}
+
+/** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean, workflows: boolean, postgres: boolean, eventual: boolean, start: boolean, breadth: boolean }} values */
+function usualRounds({ against, tracing, outage, actors, entities, workflows, postgres, eventual, start, breadth }) {
   if (start) return 21
   if (eventual) return 15
   if (tracing || outage) return 5
   if (against !== undefined) return 50
-  return actors || entities || workflows || postgres ? 3 : 1
+  return actors || entities || workflows || postgres || breadth ? 3 : 1
 }
 
-/** @param {{ against?: string | undefined, embedded: boolean, peers: boolean, workflows: boolean, postgres: boolean }} values */
-function usualCells({ against, embedded, peers, workflows, postgres }) {
+/** @param {{ against?: string | undefined, embedded: boolean, peers: boolean, workflows: boolean, postgres: boolean, breadth: boolean }} values */
+function usualCells({ against, embedded, peers, workflows, postgres, breadth }) {
+  if (breadth) return { systems: [], workloads: SELECTORS, inflight: '1' }
   if (postgres) return ON_POSTGRES
   if (workflows) return WORKFLOWS
   const inProcess = peers ? BESIDE_JOB_QUEUES : EMBEDDED
@@ -240,10 +255,10 @@ function readOptions() {
       console.log(USAGE)
       process.exit(0)
     }
-    const seconds = Number(values.seconds ?? (values.idle === '0' ? 5 : 60))
+    const seconds = Number(values.seconds ?? usualSeconds(values))
     if (values.engines !== undefined) benchEngines(values.engines, `${seconds}`, values.rounds)
     const usual = usualCells(values)
-    const known = values.workflows || values.postgres ? usual : KNOWN
+    const known = values.workflows || values.postgres || values.breadth ? usual : KNOWN
     if (values.against !== undefined) process.env.BENCH_AGAINST = resolve(values.against)
     if (values.sampled !== undefined) process.env.BENCH_SAMPLED = checkPart('sampled', values)
     if (values.exported !== undefined) process.env.BENCH_EXPORTED = checkPart('exported', values)

@@ -53,6 +53,14 @@ export function client(name) {
 }
 
 /**
+ * A framework or library with which the tests use Troupe's plug-ins.
+ * @param {string} name
+ */
+export function library(name) {
+  return import(name)
+}
+
+/**
  * Installs the clients of other systems from the lockfile of `bench/` if they are missing. Returns an error message, or
  * undefined.
  */

@@ -8,13 +8,21 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Linux counts in hundredths of a second on all platforms of Node. */
 const TICKS_PER_SECOND = 100
+/** The places of user times among the fields behind the name (proc(5)). The system time follows each. */
+const OWN_TIME = 11
+const TIME_OF_CHILDREN = 13
 
 /**
  * Seconds of CPU time that these processes have used; NaN where there is no /proc.
  * @param {readonly number[]} pids
  */
 export function cpuSeconds(pids) {
-  return pids.map(ticks).reduce((sum, each) => sum + each, 0) / TICKS_PER_SECOND
+  return pids.map((pid) => ticks(pid, OWN_TIME)).reduce((sum, each) => sum + each, 0) / TICKS_PER_SECOND
+}
+
+/** Seconds of CPU time that the ended children of this process have used. */
+export function endedChildrenSeconds() {
+  return ticks(process.pid, TIME_OF_CHILDREN) / TICKS_PER_SECOND
 }
 
 /**
@@ -30,14 +38,17 @@ export async function idle(pids, seconds = 0.25) {
   }
 }
 
-/** @param {number} pid */
-function ticks(pid) {
+/**
+ * @param {number} pid
+ * @param {number} at
+ */
+function ticks(pid, at) {
   try {
-    // The name, in parentheses, may hold blanks; after it user and system time are the 12th and 13th fields (proc(5)).
+    // The name, in parentheses, may hold blanks.
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')
       .replace(/^.*\) /s, '')
       .split(' ')
-    return Number(fields[11]) + Number(fields[12])
+    return Number(fields[at]) + Number(fields[at + 1])
   } catch {
     return Number.NaN
   }

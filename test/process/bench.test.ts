@@ -1,5 +1,7 @@
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
+import { ROWS } from '../../bench/mode/breadth/rows.mjs'
+import { hasRedis } from '../adapter/redis-server.ts'
 import { endAll, OsProcess, root } from './os-process.ts'
 
 afterEach(endAll)
@@ -116,3 +118,13 @@ test('the bench compares the processor time of calls when no request is traced a
     ['map.set', 'map.get linearizable', 'queue.send', 'queue.receive+ack'].map((workload) => [workload, '1 % traced']),
   )
 })
+
+test.skipIf(!hasRedis || process.platform !== 'linux')(
+  'the bench of breadth measures both programs of each row at both sizes, and finds their results right',
+  async () => {
+    const { code, rows } = await bench(['--breadth', '--rounds', '1', '--seconds', '0.01', '--json'])
+    const both = [expect.any(Number), expect.any(Number)]
+    expect(rows).toMatchObject(ROWS.map(({ name }) => ({ row: name, micros: both, plainMicros: both })))
+    expect(code).toBe(0)
+  },
+)
