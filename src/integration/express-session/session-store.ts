@@ -4,6 +4,7 @@ import type { EventEmitter } from 'node:events'
 import { Session, type SessionData, Store } from 'express-session'
 import { defined } from '../../base/argument.ts'
 import { ignoreConflict } from '../../base/error.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
 import type { Revision } from '../../contract/contract.ts'
 import { type SessionStoreOptions, WebSessions } from '../store/sessions.ts'
 import { deleteAll, keysOf, lifetime, type TroupeWithMaps, warn } from '../store/store-map.ts'
@@ -39,6 +40,8 @@ export function sessionStore(troupe: TroupeWithMaps, options: SessionStoreOption
 interface Origin {
   readonly id: string
   readonly revision: Revision
+  /** The entry lives at least until then. */
+  readonly until: WallMillis
 }
 
 interface Inherited extends EventEmitter, Pick<Store, 'load' | 'regenerate'> {
@@ -68,20 +71,23 @@ class TroupeSessionStore extends BareStore implements SessionCalls {
 
   get(id: string, callback?: SessionCallback<SessionData | null>): Promise<SessionData | null> {
     return answer(callback, async () => {
+      const askedAt = Date.now()
       const entry = await this.#sessions.map.get(id, this.#sessions.call)
       if (entry === undefined) return null
       const data = dataOf(entry)
-      this.#read.set(data, { id, revision: entry.revision })
+      this.#read.set(data, { id, revision: entry.revision, until: askedAt + (entry.ttl ?? 0) })
       return data
     })
   }
 
   set(id: string, session: SessionData, callback?: SessionCallback<void>): Promise<void> {
     return answer(callback, async () => {
-      const isStored = this.#originOf(id, session) !== undefined && this.#sessions.timeLeft(session) > 0
+      const [origin, now, left] = [this.#originOf(id, session), Date.now(), this.#sessions.timeLeft(session)]
+      const isStored = origin !== undefined && left > 0
       // If the session has ended meanwhile, the save counts as having come just before that end.
-      const revision = await (isStored ? this.#sessions.replace(id, session) : this.#sessions.set(id, session))
-      if (revision !== undefined && session instanceof Session) this.#loaded.set(session, { id, revision })
+      const revision = await (isStored ? this.#sessions.replace(id, session, origin) : this.#sessions.set(id, session))
+      if (revision !== undefined && session instanceof Session)
+        this.#loaded.set(session, { id, revision, until: now + left })
     })
   }
 
@@ -90,8 +96,10 @@ class TroupeSessionStore extends BareStore implements SessionCalls {
       const { map, call } = this.#sessions
       const left = this.#sessions.timeLeft(session)
       if (left <= 0) return this.#sessions.destroy(id)
+      const origin = this.#originOf(id, session)
+      if (origin !== undefined && isRenewed(origin, left)) return
       // Another request that has written meanwhile has renewed the session, perhaps with another `maxAge`.
-      const condition = defined({ ifRevision: this.#originOf(id, session)?.revision })
+      const condition = defined({ ifRevision: origin?.revision })
       await map.touch(id, lifetime(left), { ...call, ...condition }).catch(ignoreConflict)
     })
   }
@@ -125,6 +133,15 @@ class TroupeSessionStore extends BareStore implements SessionCalls {
     const origin = this.#loaded.get(session)
     return origin?.id === id ? origin : undefined
   }
+}
+
+/**
+ * Whether an entry already ends in the same second as the cookie, whose date has no fractions. So a burst of requests
+ * needs one write. A session loses at most 1 % of its time that way.
+ */
+function isRenewed({ until }: Origin, left: Millis): boolean {
+  const end = Date.now() + left
+  return until <= end && end - until <= Math.min(end % 1000, left / 100)
 }
 
 /** A touch renews only the key. So the key tells when the cookie expires, and the stored date may have passed. */

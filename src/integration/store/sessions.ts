@@ -1,6 +1,7 @@
 /** The sessions of a web framework. Each is a key with the session as JSON, and expires with its cookie. */
 
 import { checkedDurationOrInfinity, type Duration } from '../../base/duration.ts'
+import { ignoreConflict } from '../../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Revision } from '../../contract/contract.ts'
@@ -21,11 +22,20 @@ interface WithCookie {
   readonly cookie?: { readonly expires?: Date | string | null | undefined }
 }
 
+/** What a request expects of the stored session that it replaces. */
+interface Expected<Session> {
+  /** The revision of a stored session that was the right one. While the key has it, a save needs no read. */
+  readonly revision: Revision | undefined
+  readonly isSame?: (stored: Session) => boolean
+}
+
 export class WebSessions<Session extends WithCookie> implements StoreMap<string> {
   readonly map: StoreMap<string>['map']
   readonly call: StoreMap<string>['call']
   readonly #ttl: Millis
   readonly #losses = lossCheckOf('sessionStore')
+  /** The writes that rely on a revision. A later save waits for them, so that it cannot overtake their next attempt. */
+  readonly #guesses = new Map<string, Promise<unknown>>()
 
   constructor(troupe: TroupeWithMaps, options: SessionStoreOptions, name: string) {
     const { map, call } = storeMap<string>(troupe, options, { maker: 'sessionStore', name, options: ['ttl'] })
@@ -46,14 +56,27 @@ export class WebSessions<Session extends WithCookie> implements StoreMap<string>
    * Writes a session only if the stored one exists and `isSame`, so that a slow request cannot undo a logout. Resolves
    * with the new revision, or with undefined if it has written nothing.
    */
-  async replace(id: string, session: Session, isSame?: (stored: Session) => boolean): Promise<Revision | undefined> {
+  async replace(id: string, session: Session, { revision, isSame }: Expected<Session>): Promise<Revision | undefined> {
     const text = this.#textOf(session)
+    const options = { ...this.call, ttl: lifetime(this.timeLeft(session)) }
+    const earlier = this.#guesses.get(id)
+    if (earlier !== undefined) await earlier.catch(() => undefined)
+    else if (revision !== undefined) {
+      const guess = this.map.set(id, text, { ...options, ifRevision: revision }).catch(ignoreConflict)
+      this.#guesses.set(id, guess)
+      try {
+        const written = await guess
+        if (written !== undefined) return written.revision
+      } finally {
+        this.#guesses.delete(id)
+      }
+    }
     const change = (stored: string | undefined): string => {
       if (stored === undefined || isSame?.(JSON.parse(stored)) === false) throw GONE
       return text
     }
     try {
-      return (await this.map.update(id, change, { ...this.call, ttl: lifetime(this.timeLeft(session)) })).revision
+      return (await this.map.update(id, change, options)).revision
     } catch (error) {
       if (error === GONE) return undefined
       throw error

@@ -22,6 +22,11 @@ async function site(cookie: CookieOptions = { maxAge: MINUTE }, options: Session
     })
     app.get('/user', ({ session }, response) => response.send('user' in session ? session.user : 'nobody'))
     app.get('/save', ({ session }, response) => session.save(() => response.end()))
+    app.get('/shorten', ({ session }, response) => response.json(Object.assign(session.cookie, { maxAge: MINUTE / 2 })))
+    app.get('/twice', ({ session }, response) => {
+      Object.assign(session, { user: 'first' }).save()
+      Object.assign(session, { user: 'second' }).save(() => response.end())
+    })
     app.get('/login', ({ session }, response) =>
       session.save(() => void stop.wait().then(() => response.send(Object.assign(session, { user: 'eve' }).user))),
     )
@@ -74,6 +79,7 @@ test.each([
   ['changes', '/as/eve', '/regenerate'],
 ])('a slow request that %s its session with %s does not bring it back after %s', async (_, slowPath, endPath) => {
   const { a, b, ann, stop } = await site()
+  await pass(1000)
   const thief = Object.assign(new Visitor(), { cookie: ann.cookie })
   const slow = thief.visit(`${a}${slowPath}?slow`)
   await stop.reached.opened
@@ -95,6 +101,7 @@ test('a slow request does not bring back a session that it has created and saved
 
 test('the touch of a slow request keeps the data and the lifetime that another request has saved', async () => {
   const { a, b, ann, stop } = await site()
+  await pass(1000)
   const slow = ann.visit(`${a}/user?slow`)
   await stop.reached.opened
   await ann.visit(`${b}/as/anna?remember`)
@@ -106,12 +113,38 @@ test('the touch of a slow request keeps the data and the lifetime that another r
 
 test('a slow request saves its change although another request has touched the session', async () => {
   const { a, b, ann, stop } = await site()
+  await pass(1000)
   const slow = ann.visit(`${a}/as/anna?slow`)
   await stop.reached.opened
   await ann.visit(`${b}/user`)
   stop.released.open()
   await slow
   expect(await ann.read(`${b}/user`)).toBe('anna')
+})
+
+test('requests keep a session alive whose `maxAge` is less than a second', async () => {
+  const { a, ann } = await site({ maxAge: 300 })
+  for (let left = 12; left > 0; left--) {
+    await pass(200)
+    expect(await ann.read(`${a}/user`)).toBe('ann')
+  }
+})
+
+test('a touch shortens the life of a session whose cookie has got a shorter `maxAge`', async () => {
+  const { a, ann, store } = await site()
+  await ann.visit(`${a}/shorten`)
+  await pass(MINUTE / 2 + 1000)
+  expect(await store.length()).toBe(0)
+})
+
+test('the later of two saves wins, although the first one has met the change of another request', async () => {
+  const { a, b, ann, stop } = await site()
+  const slow = ann.visit(`${a}/twice?slow`)
+  await stop.reached.opened
+  await ann.visit(`${b}/as/anna`)
+  stop.released.open()
+  await slow
+  expect(await ann.read(`${b}/user`)).toBe('second')
 })
 
 test('the store lists and clears its sessions, and leaves those of a store with another name', async () => {
