@@ -1,6 +1,6 @@
 /** Runs dead-letter hooks and histories on a simulated cluster. */
 
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { defineQueue } from '../../src/entry/index.ts'
 import { all, listening, type Stage, testJobs, until } from '../job-cases.ts'
 import { backUp, restored, SHARDS } from './backup-scene.ts'
@@ -54,6 +54,26 @@ test('each message has one entry in the history, although every node restarts fr
   expect(entries.map(({ id }) => id).sort()).toEqual(sent.map(({ id }) => id).sort())
   expect(entries.filter(({ state }) => state === 'dead')).toHaveLength(40)
   scene.close()
+})
+
+test('a burst of acknowledgements whose entries exceed the outbox all succeed, and each has its entry', async () => {
+  const scene = await Scene.begin({ shards: 3 })
+  onTestFinished(() => scene.close())
+  const queue = scene.application().troupe.queue(defineQueue<number>('jobs', { history: true, single: true }))
+  await scene.settled(queue.sendAll(Array.from({ length: 100 }, () => 1)))
+  const acknowledgeAll = async (): Promise<void> => {
+    const held = []
+    for await (const message of queue.receive({ prefetch: 100 })) {
+      if (held.push(message) < 100) continue
+      await Promise.all(
+        held.map((each) => each.acknowledge({ effects: ({ result }) => result(new Uint8Array(60_000)) })),
+      )
+      return
+    }
+  }
+  await scene.settled(acknowledgeAll())
+  await scene.pass(1000)
+  expect(await scene.settled(all(queue.history()))).toHaveLength(100)
 })
 
 test('a backup has the history and the waiting notices, and a paused restoration still calls the hook', async () => {

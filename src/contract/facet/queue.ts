@@ -196,6 +196,8 @@ export type Effect =
       readonly key: string
       readonly payload: Uint8Array
       readonly headers: Readonly<Record<string, string>>
+      /** Whether the record only needs to follow those of its key that commits in the same shard have published. */
+      readonly isLoose?: boolean
     }
   | { readonly type: 'result'; readonly value: Uint8Array; readonly keep: Millis }
   /** The result of a child of a flow. `parent` is the child's header `troupe-parent`. */

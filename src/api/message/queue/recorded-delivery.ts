@@ -18,6 +18,8 @@ export const KEPT_BYTES: number = 64 * 1024
 export type StoredEntry = Pick<FinishedMessage, 'id' | 'key' | 'state' | 'isTruncated' | 'attempts' | 'finishedAt'> &
   Partial<Omit<FinishedMessage, 'cursor'>> & { readonly sentAt: WallMillis; readonly headers: Headers }
 
+type Published = Extract<Effect, { type: 'publish' }>
+
 export interface Recording extends HistoryTopics {
   readonly parts: Pick<MessageParts, 'codec' | 'clock' | 'driver'>
   readonly consumer: string
@@ -104,15 +106,25 @@ class Recorder {
   async commit(effects: readonly Effect[], options: CallOptions): Promise<void> {
     const result = effects.find((effect) => effect.type === 'result')?.value
     try {
-      await this.#commit([...effects, ...this.#completion(result, KEPT_BYTES)], options)
+      await this.#commitWith(effects, this.#completion(result, KEPT_BYTES), options)
     } catch (error) {
       // An engine that stores JSON may have delivered a value that it cannot store, such as the bytes of another program.
       if (!isTroupeError(error, 'UNSERIALIZABLE')) throw error
-      await this.#commit([...effects, ...this.#completion(result, 0)], options)
+      await this.#commitWith(effects, this.#completion(result, 0), options)
     }
   }
 
-  #completion(stored: Uint8Array | undefined, mostBytes: number): readonly Effect[] {
+  /** Loose records need no other shard in the commit. If too many are under way, the commit waits for their shards. */
+  async #commitWith(effects: readonly Effect[], records: readonly Published[], options: CallOptions): Promise<void> {
+    try {
+      await this.#commit([...effects, ...records.map((record) => ({ ...record, isLoose: true }))], options)
+    } catch (error) {
+      if (!isTroupeError(error, 'FULL')) throw error
+      await this.#commit([...effects, ...records], options)
+    }
+  }
+
+  #completion(stored: Uint8Array | undefined, mostBytes: number): readonly Published[] {
     const { id, key, headers, attempt, sentAt, payload, large } = this.#delivered
     const { parts, consumer, finished, events } = this.#recording
     const hasValue = large === undefined && payload.length <= mostBytes
@@ -144,7 +156,7 @@ class Recorder {
     publish().catch(() => undefined)
   }
 
-  #record(topic: NamedTopic, value: object): Extract<Effect, { type: 'publish' }> {
+  #record(topic: NamedTopic, value: object): Published {
     const payload = this.#recording.parts.codec.encode(value)
     return { type: 'publish', topic, key: this.#delivered.id, payload, headers: NO_HEADERS }
   }

@@ -179,7 +179,7 @@ export class EffectParts {
     return {
       shard: this.#ports.router.shardOf(topic, String(partition)),
       part: { kind: TOPIC_COMMAND.publish, encode },
-      order: key === '' ? undefined : { kind: 'topic', name: topic, key },
+      order: key === '' || effect.isLoose === true ? undefined : { kind: 'topic', name: topic, key },
     }
   }
 }
