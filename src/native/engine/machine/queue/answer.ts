@@ -16,7 +16,7 @@ import {
 } from '../../../format/command/queue.ts'
 import { dateOf } from '../table/calendar.ts'
 import { beginAnswer } from '../table/reply.ts'
-import { FLAG, PLACE } from './messages.ts'
+import { FLAG, NO_KEY, PLACE } from './messages.ts'
 import { type QueueFacts, QueueState } from './state.ts'
 import type { Uploads } from './uploads.ts'
 
@@ -85,29 +85,39 @@ function answerStats(state: QueueState, reader: ByteReader, reply: ByteWriter): 
   writeHolds(state, MOST_HOLDS.stats, reply)
 }
 
-/** Reads the row of each message, unless the queue has none with the key. `dropped` and `bytes` are 0. */
+/** `dropped` and `bytes` are 0. */
 function answerKeyStats(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
-  const { messages } = state
   const key = reader.text(KEY_LIMIT_BYTES)
-  const isMeant = messages.hasKey(key)
   expectQueryEnd(reader)
-  const counts = { ...NO_MESSAGES, done: 0 }
-  let oldest = NEVER
-  for (const list of [state.live, state.dead]) {
-    list.forEach(0, (slot) => {
-      if (!isMeant(slot)) return true
-      const name = stateOf(state, slot)
-      counts[name]++
-      if (name === 'waiting') oldest = Math.min(oldest, messages.dueOf(slot))
-      return true
-    })
-  }
+  const { waiting, delayed, leased, dead, oldest } = countsOfKey(state, key)
   beginAnswer(reply, STATUS.ok)
-  const { waiting, delayed, leased, dead } = counts
   const since = waiting === 0 ? 0 : dateOf(oldest, state.calendar)
   for (const number of [waiting, delayed, leased, dead, 0, since, 0]) reply.u53(number)
   reply.u8(state.isPaused ? 1 : 0)
   writeHolds(state, MOST_HOLDS.stats, reply, [key])
+}
+
+/**
+ * Reads the lane of a key, and the dead letters only if the key has further messages. The rest of these are delayed.
+ * Messages without a key have no lane, so their count reads all rows.
+ */
+function countsOfKey(state: QueueState, key: string): QueueCounts & { readonly oldest: LeaderMicros } {
+  const { messages, live, dead, order } = state
+  const [number, isMeant] = [messages.keys.find(key), messages.hasKey(key)]
+  const counts = { ...NO_MESSAGES, done: 0, oldest: NEVER }
+  const count = (slot: number): true => {
+    const name = isMeant(slot) ? stateOf(state, slot) : undefined
+    if (name !== undefined) counts[name]++
+    if (name === 'waiting') counts.oldest = Math.min(counts.oldest, messages.dueOf(slot))
+    return true
+  }
+  if (number === NO_KEY) for (const list of [live, dead]) list.forEach(0, count)
+  if (number <= NO_KEY) return counts
+  counts.leased = order.visitLane(number, count)
+  const left = (): number =>
+    messages.keys.countOf(number) - counts.waiting - counts.delayed - counts.leased - counts.dead
+  dead.forEach(0, (slot) => left() > 0 && count(slot))
+  return { ...counts, delayed: counts.delayed + left() }
 }
 
 /** Writes the hold of the whole queue first, and then those of `keys`. */

@@ -66,6 +66,12 @@ export class Lines {
     return head === -1 || late.heap.lowest < this.rankOf(head) ? required(late.heap.peek(), 'a late item') : head
   }
 
+  /** Visits the items of a list, in no certain order. */
+  forEach(line: number, visit: (item: number) => void): void {
+    for (let item = (this.#heads[line] ?? 0) - 1; item !== -1; item = this.items.word(item, FIELD.next)) visit(item)
+    for (const item of this.#late.get(line)?.entries.keys() ?? []) visit(item)
+  }
+
   insert(line: number, item: number, rank: number): void {
     this.#sizes[line] = this.sizeOf(line) + 1
     const { words, doubles } = this.items.writable(item)

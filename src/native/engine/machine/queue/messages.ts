@@ -348,6 +348,11 @@ class KeyNames {
     this.#free.push(number)
   }
 
+  /** How many messages a key has, live and dead. Those without a key are not counted. */
+  countOf(number: number): number {
+    return this.#counts[number] ?? 0
+  }
+
   name(number: number): string {
     return required(this.#names[number], 'the name of a key')
   }

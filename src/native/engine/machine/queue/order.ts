@@ -224,6 +224,12 @@ export class DeliveryOrder {
     return size > 0 && this.#messages.has(lines.first(LANES + number), FLAG.delayed) ? size - 1 : size
   }
 
+  /** Visits the messages in the lane of a key, and returns how many more of them consumers hold. */
+  visitLane(key: number, visit: (slot: number) => void): number {
+    this.#messages.lines.forEach(LANES + key, visit)
+    return this.#lanes.held[key] ?? 0
+  }
+
   /** The highest priority of a message that may be delivered; 0 if there is none. */
   get topPriority(): number {
     return this.#hasPriorities ? Math.max(0, this.#nextPriority(false)) : 0

@@ -122,3 +122,16 @@ test('in a log of version 0.5.0, resuming ends no hold, and a pause has no key',
   const statuses = machine.do(holding('', 1000), pausing(false, ''), pausing(true, 'a')).map(({ status }) => status)
   expect([statuses, machine.work()]).toEqual([['ok', 'ok', 'malformed'], []])
 })
+
+test('the counts of a key take no more work beside 2,000 other messages than beside 20', { tags: 'long' }, async () => {
+  const counter = await WorkCounter.start()
+  const workBeside = (others: number): Promise<number> => {
+    const machine = new TestShard(LEVEL)
+    for (let at = 0; at < others; at++) machine.send('x', { key: `other ${at % 10}` })
+    for (const due of [0, 0, 3_600_000_000]) machine.send('x', { key: 'ann', due })
+    return counter.of(async () => expect(machine.stats('ann')).toMatchObject({ waiting: 2, delayed: 1 }))
+  }
+  const [few, many] = [await workBeside(20), await workBeside(2000)]
+  counter.stop()
+  expect(many).toBeLessThanOrEqual(1.5 * few)
+})

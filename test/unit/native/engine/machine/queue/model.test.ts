@@ -176,6 +176,15 @@ class Trial {
     if (kind === 'reject') model.dead.push(message.payload)
   }
 
+  checkCounts(key: string): void {
+    const own = this.model.messages.filter((message) => message.key === key)
+    const [leased, delayed] = [own.filter(({ isHeld }) => isHeld).length, own.filter(({ due }) => due > 0).length]
+    const dead = this.machine.peek('dead').filter((letter) => letter.key === key).length
+    const dues = this.machine.peek('waiting').flatMap((message) => (message.key === key ? message.due : []))
+    const oldest = dues.length === 0 ? 0 : Math.min(...dues)
+    assert.include(this.machine.stats(key), { waiting: own.length - leased - delayed, delayed, leased, dead, oldest })
+  }
+
   /** Delivers everything that is left, and compares it with the model. */
   drain(): void {
     this.machine.shard.view.queues.unholdAll()
@@ -203,6 +212,7 @@ for (const order of ['key', 'none'] as const)
             const { waiting, delayed, leased } = trial.machine.stats()
             expect(waiting + delayed + leased).toBe(trial.model.messages.length)
             expect(leased).toBe(trial.model.messages.filter(({ isHeld }) => isHeld).length)
+            for (const key of ['', 'a']) trial.checkCounts(key)
           }
           expect(trial.machine.shard.digest()).toBe(trial.unheld.shard.digest())
           trial.drain()

@@ -15,15 +15,14 @@ import {
   encodePause,
   encodePeek,
   encodePurge,
-  encodeQueueQuery,
   encodeRedrive,
   encodeReject,
   encodeRetry,
   encodeSend,
+  encodeStats,
   type PeekedMessage,
   type PeekedState,
   QUEUE_COMMAND,
-  QUEUE_QUERY,
   type SendCommand,
   type StatsAnswer,
 } from '../../../../../../src/native/format/command/queue.ts'
@@ -158,8 +157,8 @@ export class TestShard {
     this.shard.view.queues.unhold(QUEUE, id)
   }
 
-  stats(): StatsAnswer {
-    return decodeStats(this.shard.query(bytes((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, QUEUE))).slice())
+  stats(key?: string): StatsAnswer {
+    return decodeStats(this.shard.query(bytes((writer) => encodeStats(writer, QUEUE, key))).slice())
   }
 
   peek(what: PeekedState, after = 0, limit = 1000): readonly PeekedMessage[] {
