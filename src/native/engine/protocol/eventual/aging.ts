@@ -44,7 +44,7 @@ export class Aging {
   }
 
   changed(entry: Entry, now: Millis): void {
-    const { items } = entry
+    const items = entry.nonMembers
     this.#losers.delete(entry)
     this.#deletions.delete(entry)
     this.#deletedCounts.delete(entry)

@@ -78,7 +78,7 @@ class WriteDraft {
     this.#bytes = before.bytes
     this.#origin = origin
     this.#places = new PlaceIndex(steps.map((step) => ('path' in step ? step.path : '')))
-    if (steps.length > 0) for (const item of before.items) this.#places.add(item)
+    this.#places.addAll(before.items)
   }
 
   /**
@@ -375,6 +375,11 @@ class PlaceIndex {
     this.#visit(item, addTo)
   }
 
+  addAll(items: readonly EventualItem[]): void {
+    if (this.#places.size > FEW) for (const item of items) this.add(item)
+    else for (const [place, found] of this.#places) addBelow(place, items, found)
+  }
+
   delete(item: EventualItem): void {
     this.#visit(item, deleteFrom)
   }
@@ -390,6 +395,17 @@ class PlaceIndex {
       const items = this.#places.get(path.slice(0, end))
       if (items !== undefined) visit(items, item)
     }
+  }
+}
+
+/** Paths in one set begin alike, so this first compares the last character of the place's last name. */
+function addBelow(place: string, items: readonly EventualItem[], found: Set<EventualItem>): void {
+  const at = place.length - END.length - 1
+  const last = place.charCodeAt(at)
+  for (const item of items) {
+    const { path } = item
+    if (path.length >= place.length && (at < 0 || path.charCodeAt(at) === last) && path.startsWith(place))
+      found.add(item)
   }
 }
 

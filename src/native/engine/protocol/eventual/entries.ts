@@ -3,6 +3,7 @@
  * costs the garbage collector nothing. All other keys are objects, because their changes touch few of many items.
  */
 
+import { required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import { compareDots, type Dot, finderOf, readDots, writeDots } from '../../../../base/causality/dot.ts'
@@ -57,6 +58,8 @@ export interface Entry {
   readonly map: string
   readonly key: string
   items: EventualItem[]
+  /** The items that are no members. Members neither compete nor set deadlines, so most checks can skip a large set. */
+  nonMembers: readonly EventualItem[]
   bytes: number
 }
 
@@ -168,14 +171,16 @@ export class Entries {
   merge({ map, key, added, removed }: Change, learn: (item: Dot) => boolean): Entry | undefined {
     const name = this.#nameOf(map, key)
     const [record, range] = [this.#records.find(name), rangeOfName(name)]
-    const entry = record === NONE ? { map, key, items: [], bytes: 0 } : this.#entryOf(record)
+    const entry = record === NONE ? { map, key, items: [], nonMembers: [], bytes: 0 } : this.#entryOf(record)
     const bytes = this.#objects.has(record) ? entry.bytes : 0
     if (record !== NONE && bytes === 0) entry.items = entry.items.map(copied)
     let isChanged = false
+    let hasOnlyMembersChanged = bytes > 0
     const count = (item: EventualItem, sign: 1 | -1): void => {
       this.digests.count(range, item, sign)
       entry.bytes += sign * bytesOfItem(item)
       isChanged = true
+      hasOnlyMembersChanged &&= item.kind === KIND.member
     }
     const find = finderOf(entry.items, added.length)
     for (const item of added) {
@@ -192,15 +197,9 @@ export class Entries {
       count(present, -1)
       count(joined, 1)
     }
-    if (removed.length > 0) {
-      const findRemoved = finderOf(removed, entry.items.length)
-      entry.items = entry.items.filter((item) => {
-        const stays = findRemoved(item) < 0
-        if (!stays) count(item, -1)
-        return stays
-      })
-    }
+    if (removed.length > 0) entry.items = without(entry.items, removed, (item) => count(item, -1))
     if (!isChanged) return undefined
+    if (!hasOnlyMembersChanged) entry.nonMembers = entry.items.filter(({ kind }) => kind !== KIND.member)
     this.observer?.changed(name)
     this.#objectBytes -= bytes
     this.#place(record, range, entry)
@@ -267,11 +266,27 @@ export class Entries {
   }
 }
 
+/** Returns the items that have none of these dots, and reports the others. */
+function without(items: EventualItem[], dots: readonly Dot[], report: (item: EventualItem) => void): EventualItem[] {
+  const [only] = dots
+  if (only !== undefined && dots.length === 1) {
+    const at = finderOf(items, 1)(only)
+    if (at >= 0) report(required(items[at], 'an item'))
+    return at < 0 ? items : items.toSpliced(at, 1)
+  }
+  const find = finderOf(dots, items.length)
+  return items.filter((item) => {
+    const stays = find(item) < 0
+    if (!stays) report(item)
+    return stays
+  })
+}
+
 /** Reads what follows the name in the record of a plain key. */
 function plainEntry(map: string, key: string, reader: ByteReader): Entry {
   reader.u32()
   const item = readItem(reader)
-  return { map, key, items: [item], bytes: bytesOfItem(item) }
+  return { map, key, items: [item], nonMembers: item.kind === KIND.member ? [] : [item], bytes: bytesOfItem(item) }
 }
 
 /** Returns the item with a value that is no view of other bytes. */

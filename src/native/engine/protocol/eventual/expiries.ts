@@ -60,10 +60,10 @@ export class Expiries {
   /** Notes the present items of an entry, and that watches know its value at the time `shownAt`. */
   changed(entry: Entry, shownAt?: Stamp): void {
     const known = this.#places.get(entry)
-    if (known === undefined && !entry.items.some(isDeadline)) return
+    if (known === undefined && !entry.nonMembers.some(isDeadline)) return
     if (known?.passing !== undefined) this.#passing.remove(known.passing)
     if (known?.removal !== undefined) this.#removals.remove(known.removal)
-    const times = entry.items.filter(isDeadline).map(({ stamp }) => stamp)
+    const times = entry.nonMembers.filter(isDeadline).map(({ stamp }) => stamp)
     if (times.length === 0) {
       this.#places.delete(entry)
       return

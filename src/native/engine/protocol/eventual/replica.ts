@@ -14,7 +14,7 @@ import type { Write } from '../../../../contract/model/eventual/step.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import { Aging } from './aging.ts'
-import { differenceOf, type Present } from './draft.ts'
+import { differenceOf } from './draft.ts'
 import { type Change, Entries, type Entry, newestOf, readChange, writeChange } from './entries.ts'
 import { Expiries, type WallClock } from './expiries.ts'
 import { PlainChange, readPlainChanges } from './plain-change.ts'
@@ -56,7 +56,7 @@ export interface Written {
  */
 const LEFT_OUT = 1_000_000_007
 
-const NO_ENTRY: Present = { items: [], bytes: 0 }
+const NO_ENTRY: Omit<Entry, 'map' | 'key'> = { items: [], nonMembers: [], bytes: 0 }
 const NO_SECRET: HashSecret = { low: 0, high: 0 }
 const STILL: WallClock = { wallTime: () => 0 }
 /** How many keys one call of `expire` reports, and how many it removes. That takes a few milliseconds. */
@@ -145,11 +145,11 @@ export class EventualReplica {
     // Each key that comes lets one go, so that the removals keep up with any rate of writes.
     if (write.expiry !== undefined) this.#expire(now, 1)
     const before = this.entries.get(map, key) ?? NO_ENTRY
-    const stamp = this.#clock.next(wallTime, write.shown, newestOf(before.items)?.stamp)
+    const stamp = this.#clock.next(wallTime, write.shown, newestOf(before.nonMembers)?.stamp)
     let number = this.#number
     const origin = { life: this.life, stamp, next: (): number => ++number }
     const { added, removed, hasFound } =
-      write.expiry === undefined && !before.items.some(isDeadline)
+      write.expiry === undefined && !before.nonMembers.some(isDeadline)
         ? differenceOf(write, before, origin)
         : timedDifferenceOf(write, before.items, { ...origin, now: this.expiries.now, seen: this.seen })
     // A write that only removes items has a number too, so that others can wait for it.
