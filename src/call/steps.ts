@@ -26,6 +26,11 @@ export async function inSteps<Result>(task: (step: Step) => Promise<Result>): Pr
 
 /** Like `Promise.all`, but rejects only once all promises have ended. */
 export async function allEnded<Result>(promises: readonly Promise<Result>[]): Promise<Result[]> {
-  await Promise.allSettled(promises)
-  return Promise.all(promises)
+  try {
+    return await Promise.all(promises)
+  } catch {
+    // The error of the first promise in the list counts, and not the earliest one.
+    await Promise.allSettled(promises)
+    return Promise.all(promises)
+  }
 }

@@ -21,18 +21,23 @@ const NUMBERS: Readonly<Record<number, readonly [number, (view: DataView) => num
   209: [2, (view) => view.getInt16(0)],
   210: [4, (view) => view.getInt32(0)],
 }
-// Both functions use this memory only while they run.
+// The functions use this memory only while they run.
 const NUMBER = new Uint8Array(8)
 const VIEW = new DataView(NUMBER.buffer)
 
 /** Decodes a stored value. Returns undefined unless it is a safe integer. */
 export function readCounter(value: Uint8Array): number | undefined {
-  const first = value[1]
-  if (value[0] !== MESSAGE_PACK || first === undefined) return undefined
-  if (value.length === 2) return first < FIRST_RECORD ? first : first >= 0xe0 ? first - 256 : undefined
+  return value[0] === MESSAGE_PACK ? readInteger(value, 1, value.length) : undefined
+}
+
+/** Decodes the number in MessagePack that fills this part of the bytes. Returns undefined unless it is a safe integer. */
+export function readInteger(bytes: Uint8Array, start: number, end: number): number | undefined {
+  const first = bytes[start]
+  if (first === undefined) return undefined
+  if (end - start === 1) return first < FIRST_RECORD ? first : first >= 0xe0 ? first - 256 : undefined
   const form = NUMBERS[first]
-  if (form?.[0] !== value.length - 2) return undefined
-  for (let at = 2; at < value.length; at++) NUMBER[at - 2] = required(value[at], 'a byte')
+  if (form?.[0] !== end - start - 1) return undefined
+  for (let at = start + 1; at < end; at++) NUMBER[at - start - 1] = required(bytes[at], 'a byte')
   const number = form[1](VIEW)
   return Number.isSafeInteger(number) ? number : undefined
 }
@@ -41,11 +46,16 @@ export function readCounter(value: Uint8Array): number | undefined {
 export function counterBytes(count: number): Uint8Array {
   const value = new Uint8Array(2 + NUMBER.length)
   value[0] = MESSAGE_PACK
-  value[1] = FLOAT64
-  // Adding 0 turns -0 into 0.
-  VIEW.setFloat64(0, count + 0)
-  value.set(NUMBER, 2)
+  writeInteger(value, 1, count)
   return value
+}
+
+/** Writes a safe integer as a double in MessagePack, which has nine bytes. */
+export function writeInteger(bytes: Uint8Array, start: number, integer: number): void {
+  bytes[start] = FLOAT64
+  // Adding 0 turns -0 into 0.
+  VIEW.setFloat64(0, integer + 0)
+  bytes.set(NUMBER, start + 1)
 }
 
 /** The error of an increment whose key has another value than a safe integer. */

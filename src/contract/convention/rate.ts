@@ -4,7 +4,7 @@
  */
 
 import type { Demand, Rate, Verdict } from '../facet/atomics.ts'
-import { counterBytes, readCounter } from './counter.ts'
+import { readCounter, readInteger, writeInteger } from './counter.ts'
 
 /** The units that a key has taken and not got back: `whole + part / micros`, with the `micros` of a {@link Rate}. */
 export interface Used {
@@ -121,7 +121,7 @@ function stateOf(used: Used, now: number, demand: Demand): Spending['next'] {
   const value = new Uint8Array(LIST.length + NUMBERS * NUMBER_BYTES)
   value.set(LIST)
   for (const [at, number] of [fullAt, now, used.whole, used.part, units, micros].entries())
-    value.set(counterBytes(number).subarray(1), LIST.length + at * NUMBER_BYTES)
+    writeInteger(value, LIST.length + at * NUMBER_BYTES, number)
   return { value, fullAt }
 }
 
@@ -135,7 +135,5 @@ function readState(stored: Uint8Array, shift: number): State | undefined {
 
 function numberAt(stored: Uint8Array, position: number): number | undefined {
   const start = LIST.length + position * NUMBER_BYTES
-  const counter = Uint8Array.from(stored.subarray(start - 1, start + NUMBER_BYTES))
-  counter.set(LIST.subarray(0, 1))
-  return readCounter(counter)
+  return readInteger(stored, start, Math.min(start + NUMBER_BYTES, stored.length))
 }

@@ -82,9 +82,10 @@ export const MARKED_GET: Verb<StoredValue | Absent> = {
   operation: OPERATION.markedQuery,
   decode(bytes: Uint8Array, operation: Operation<StoredValue | Absent>): StoredValue | Absent {
     const { moment, answer } = readMarked(bytes)
-    const found = GET.decode(answer, operation)
-    const absence = found.value === undefined && { shardRevision: decodeCommandReply(answer).revision }
-    return { ...found, ...absence, ...(moment !== undefined && { moment }) }
+    const found: (StoredValue | Absent) & { shardRevision?: number; moment?: number } = GET.decode(answer, operation)
+    if (found.value === undefined) found.shardRevision = decodeCommandReply(answer).revision
+    if (moment !== undefined) found.moment = moment
+    return found
   },
 }
 

@@ -9,15 +9,18 @@ import { STATUS } from '../command/command.ts'
 /** No status of a machine has this number. */
 const MARKED = 255
 const MARK_BYTES = 9
+/** Short answers share a writer, because a new one costs more than a read. */
+const SHORT = new ByteWriter(1024)
 
-/** A refusal stays as it is. */
+/** A refusal stays as it is. The result is valid until the next call. */
 export function withMoment(moment: number, answer: Uint8Array): Uint8Array {
   if (answer[0] !== STATUS.ok && answer[0] !== STATUS.absent && answer[0] !== STATUS.expiring) return answer
-  const writer = new ByteWriter(MARK_BYTES + answer.length)
+  const length = MARK_BYTES + answer.length
+  const writer = length <= SHORT.bytes.length ? SHORT : new ByteWriter(length)
   writer.u8(MARKED)
   writer.u53(moment)
   writer.raw(answer)
-  return writer.bytes
+  return writer.lend()
 }
 
 export function readMarked(bytes: Uint8Array): { readonly moment?: number; readonly answer: Uint8Array } {

@@ -6,17 +6,21 @@ import { isLost } from '../../../../base/value/lost-value.ts'
 import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
 import type { Key } from '../../records/key.ts'
 
+/** Short changes, such as those of counters, share a writer. */
+const SHORT = new ByteWriter(4096)
+
 /** Reads the key of a change. */
 export function textOf({ bytes, start }: Span): string {
   return new ByteReader(bytes, start).text()
 }
 
-/** Encodes a change with the key of the command and another value. */
+/** Encodes a change with the key of the command and another value. It is valid until the next call. */
 export function changeOf({ bytes, start }: Span, key: Key, value: Uint8Array): Span {
-  const change = new ByteWriter(key.end - start + 4 + value.length)
+  const length = key.end - start + 4 + value.length
+  const change = length <= SHORT.bytes.length ? SHORT : new ByteWriter(length)
   change.rawSpan({ bytes, start, end: key.end })
   change.blob(value)
-  return spanOf(change.bytes)
+  return spanOf(change.lend())
 }
 
 /** Checks the hunks of a splice, and returns the length of its result. A lost value stays as it is. */

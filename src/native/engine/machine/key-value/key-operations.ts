@@ -21,6 +21,9 @@ import type { Level } from '../../../format/command/level.ts'
 import { SINCE } from '../former/rules.ts'
 import type { DamagePolicy } from './salvage.ts'
 
+/** Encodes short extras, because a new writer costs more than the rest of a command. It holds nothing between two calls. */
+const EXTRA = new ByteWriter(16)
+
 /** The key of a command as it is before the command, and the means to change it. An expired key is absent. */
 export interface KeyAccess {
   /** 0 if the key is absent. */
@@ -78,10 +81,9 @@ function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess
   const count = countOf(key)
   const sum = count + by
   const isAllowed = Number.isSafeInteger(sum) && sum >= min && sum <= max
-  const extra = new ByteWriter(16)
-  extra.f64(isAllowed ? sum : count)
-  extra.u53(ttlAt(expiresAt, time))
-  outcome.extra = extra.bytes
+  EXTRA.f64(isAllowed ? sum : count)
+  EXTRA.u53(ttlAt(expiresAt, time))
+  outcome.extra = EXTRA.copy()
   outcome.revision = isAllowed ? key.write(expiresAt, counterBytes(sum)) : key.revision
   if (isAllowed) return
   outcome.status = STATUS.conflict
@@ -89,6 +91,8 @@ function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess
   if (stored !== undefined && isLost(stored)) {
     if (min > Number.MIN_SAFE_INTEGER || max < Number.MAX_SAFE_INTEGER) key.policy?.guess?.()
     // The reply ends with the lost value. The log may repeat an increment that gave the key a revision before the damage.
+    const extra = new ByteWriter()
+    extra.raw(outcome.extra)
     extra.raw(stored)
     outcome.extra = extra.take(0)
     key.write(expiresAt, stored)
@@ -109,9 +113,8 @@ function take({ value, time, outcome }: KeyOperation, key: KeyAccess): void {
   const { used, next } = spend(readLimit(key), time, demand, key.expiresAt || undefined)
   if (next !== undefined) key.write(next.fullAt, next.value)
   else key.skip()
-  const extra = new ByteWriter(8)
-  extra.u53(used.part)
-  outcome.extra = extra.bytes
+  EXTRA.u53(used.part)
+  outcome.extra = EXTRA.copy()
   outcome.revision = used.whole
 }
 

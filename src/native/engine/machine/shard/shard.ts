@@ -59,6 +59,8 @@ export interface ShardLimits extends MachineLimits {
 
 /** How many expired keys an entry removes: a few, and for each of its commands two more, so that no writer outruns it. */
 const [EXPIRED_OF_ENTRY, EXPIRED_OF_COMMAND] = [64, 2]
+/** Replies up to this length, such as those of counters, share one writer. */
+const SHORT_REPLY_BYTES = 64
 const ANONYMOUS_HEAD: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
 const NO_SECRET: KeyHash = new KeyHash({ low: 0, high: 0 })
 export const SHARD_LIMITS: ShardLimits = { ...MACHINE_LIMITS, level: LEVEL }
@@ -98,7 +100,7 @@ export class Shard implements Machine {
     source: 0,
     count: 0,
   }
-  readonly #reply: ByteWriter = new ByteWriter(ANSWER_HEAD_BYTES)
+  readonly #reply: ByteWriter = new ByteWriter(SHORT_REPLY_BYTES)
 
   /**
    * An empty shard.
@@ -611,10 +613,9 @@ export class Shard implements Machine {
   }
 
   #encodeReply(): Uint8Array {
-    const { extra } = this.#outcome
-    const reply = extra === undefined ? this.#reply : new ByteWriter(ANSWER_HEAD_BYTES + extra.length)
-    reply.length = 0
+    const length = ANSWER_HEAD_BYTES + (this.#outcome.extra?.length ?? 0)
+    const reply = length <= SHORT_REPLY_BYTES ? this.#reply : new ByteWriter(length)
     writeOutcome(reply, this.#outcome)
-    return reply.bytes
+    return reply.lend()
   }
 }
