@@ -31,7 +31,7 @@ export interface Arguments {
   readonly target: Contract.CallOptions & { readonly to?: Contract.NamedQueue }
   readonly subscription: Contract.SubscribeOptions
   /** The last argument: a function that the driver applies to the result. Spans and metrics do not include it. */
-  readonly convert: (result: never) => unknown
+  readonly convert: (result: never, key: never) => unknown
 }
 
 /** The results that contain names or accept them, with their types. */
@@ -109,6 +109,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     methods: {
       get: { ...READ, args: ['name', 'plain', 'options'] },
       getAs: { ...READ, args: ['name', 'plain', 'options', 'convert'], isOptional: true },
+      getAllAs: { ...READ, args: ['name', 'plain', 'options', 'convert'], isOptional: true },
       set: { args: ['name', 'plain', 'plain', 'options'], label: 'map.set', needs: ['maps.fence'] },
       delete: { args: ['name', 'plain', 'options'], label: 'map.delete', needs: ['maps.fence'] },
       writeWithAck: {

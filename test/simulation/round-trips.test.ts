@@ -49,6 +49,7 @@ describe.each(SIDES)('on the %s', (side) => {
   const troupe = (): Troupe => programs.get(side) as Troupe
   const map = () => troupe().map(accounts)
   const jobs = () => troupe().queue(defineQueue<number, number>(`jobs-${side}`))
+  const recorded = () => troupe().queue(defineQueue<number, number>(`recorded-${side}`, { history: true }))
   let handled = (): void => {}
 
   /** The calls run in the order of their rows, and use the keys and entities of earlier ones. */
@@ -58,6 +59,7 @@ describe.each(SIDES)('on the %s', (side) => {
     })
 
   beforeAll(async () => {
+    recorded().work(() => 1)
     jobs().work((_, context) => {
       handled()
       context.result(1)
@@ -66,6 +68,10 @@ describe.each(SIDES)('on the %s', (side) => {
   })
 
   row('`get`', { leader: 1, follower: 1 }, (id) => map().get(id))
+
+  row('`getMany` of 5,000 keys', { leader: 1, follower: 1 }, (id) =>
+    map().getMany(Array.from({ length: 5000 }, (_, at) => `${id}/${at}`)),
+  )
 
   row('`set`', { leader: 1, follower: 2 }, (id) => Promise.all([map().set(`a${id}`, 1), map().set(`b${id}`, 1)]))
 
@@ -102,6 +108,8 @@ describe.each(SIDES)('on the %s', (side) => {
   })
 
   row('`request`', { leader: 2, follower: 4 }, () => jobs().request(1))
+
+  row('`request` with a history', { leader: 2, follower: 4 }, () => recorded().request(1))
 
   row('the list of locks', { leader: 1, follower: 1 }, () => troupe().cluster.locks())
 

@@ -167,6 +167,13 @@ export interface Maps {
     options: KeyReadOptions,
     convert: (found: StoredValue | Absent) => Result,
   ): Promise<Result>
+  /** Like `getAs`, for linearizable reads of many keys. If this method is omitted, Troupe reads each key. */
+  getAllAs?<Result>(
+    map: string,
+    keys: readonly string[],
+    options: CallOptions,
+    convert: (found: StoredValue | Absent, key: string) => Result,
+  ): Promise<Result[]>
   /** Writes a key. */
   set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written>
   /** Deletes a key. `existed` in the result is false if the key was absent. */

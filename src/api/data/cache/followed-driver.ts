@@ -47,6 +47,10 @@ const FOLLOWED: { readonly [Name in FacetName]?: { readonly [Method in keyof Fac
     get: (caches, call, args) => (call(...args) as Promise<Found>).then((found) => shown(caches, args, found)),
     getAs: (caches, call, args) =>
       call(args[0], args[1], args[2], (found: Found) => (args[3] as Method)(shown(caches, args, found))),
+    getAllAs: (caches, call, [map, keys, options, convert]) =>
+      call(map, keys, options, (found: Found, key: string) =>
+        (convert as Method)(shown(caches, [map, key], found), key),
+      ),
     set: writesKey,
     delete: writesKey,
     convey: writesKey,

@@ -1,6 +1,6 @@
 /**
  * Implements `getMany`, `setMany` and `deleteMany` for maps of every kind. Drivers send the calls of one turn together,
- * so these three need no operations of their own.
+ * so they need no operations for these three.
  */
 
 import { badArgument, checkIterable } from '../../../base/argument.ts'
@@ -57,7 +57,7 @@ export async function deleteMany(
   return deleted.filter(({ existed }) => existed).length
 }
 
-function keysOf(map: string, keys: Iterable<string>): readonly string[] {
+export function keysOf(map: string, keys: Iterable<string>): readonly string[] {
   const all = listOf('keys', keys)
   for (const key of all) checkKeyOf(map, key)
   return all

@@ -42,7 +42,7 @@ import { orderlyEnd } from '../stream.ts'
 import { type CallEnd, endOfCall, isPromise, within } from '../waiting.ts'
 import { DroppedFields } from './dropped-fields.ts'
 import { checkedTtl, expiryOf } from './expiry.ts'
-import { deleteMany, type Encoded, getMany, setMany } from './many.ts'
+import { deleteMany, type Encoded, getMany, keysOf, setMany } from './many.ts'
 import type {
   GetOptions,
   IncrementOptions,
@@ -276,8 +276,14 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   }
 
   async getMany(keys: Iterable<string>, given: MapReadOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
-    checkedRead('map.getMany', given)
-    return getMany(this.name, keys, (key) => this.get(key, given))
+    const options = checkedRead('map.getMany', given)
+    const { cache, onPartition } = this.#definition
+    const isPlain = options.read === undefined && cache === undefined && onPartition === 'refuse'
+    if (!isPlain || this.#maps.getAllAs === undefined) return getMany(this.name, keys, (key) => this.get(key, given))
+    const [all, end] = [keysOf(this.name, keys), this.#endOfReading(options)]
+    if (this.#schema === undefined) return this.#maps.getAllAs(this.name, all, options, this.#decoded)
+    const stored = await this.#maps.getAllAs(this.name, all, options, (found, key) => ({ found, key }))
+    return Promise.all(stored.map(async ({ found, key }) => this.#versioned(key, found, end)))
   }
 
   async setMany(entries: Iterable<readonly [string, Input]>, given: ManyWriteOptions = NO_OPTIONS): Promise<Written[]> {

@@ -41,6 +41,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { COMMAND } from '../../format/command/command.ts'
 import { encodeOperands, encodePut, encodeTake, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
+import { LEVEL_0_6 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
@@ -51,6 +52,7 @@ import { watch } from '../stream/watch.ts'
 import { FILL, GUARD, INCREMENT, type KeyVerb, SWAP, SWAP_OUT, TAKE, TOUCH } from './atomic.ts'
 import { askChangedKeys } from './changed-keys.ts'
 import { CLEAR } from './clear.ts'
+import { getAll } from './get-all.ts'
 import { keyIn, scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
 import { CONVEY, conveySince, markMap, PEEK, type Peeked } from './marks.ts'
@@ -113,6 +115,18 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   ): Promise<Result> {
     if (!this.#isReadyFor(map)) return this.get(map, key, options).then(convert)
     return this.#router.submitAs(readOf(map, key, options, GET), options, convert)
+  }
+
+  getAllAs<Result>(
+    map: string,
+    keys: readonly string[],
+    options: CallOptions,
+    convert: (found: StoredValue | Absent, key: string) => Result,
+  ): Promise<Result[]> {
+    const router = this.#router
+    if (router.routes.isKnown && router.sessions.level >= LEVEL_0_6 && !isRanged(map))
+      return getAll(router, { map, keys }, options, convert)
+    return Promise.all(keys.map((key) => this.getAs(map, key, options, (found) => convert(found, key))))
   }
 
   set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {

@@ -152,6 +152,8 @@ export interface Asked {
   readonly shard?: number
   /** The calls of a bundle. */
   readonly callers?: readonly Caller<unknown>[]
+  /** How many calls of the application the operation stands for. Default: its callers, or one. */
+  readonly calls?: number
   /** The same calls, if each has its own sequence and reply; see `ShardBundles`. */
   readonly parts?: readonly Operation<unknown>[]
 }
@@ -210,6 +212,7 @@ export class Operation<Answer> implements Expiring {
   readonly token: number
   readonly maxAge: Millis
   readonly callers: readonly Caller<unknown>[] | undefined
+  readonly calls: number
   readonly parts: readonly Operation<unknown>[] | undefined
   /** The shard of the operation. For an operation with a key, {@link NO_SHARD} until the topology is known. */
   shard: number
@@ -273,6 +276,7 @@ export class Operation<Answer> implements Expiring {
     this.value = asked.value ?? NOTHING
     this.request = asked.request
     this.callers = asked.callers
+    this.calls = asked.calls ?? asked.callers?.length ?? 1
     const names = this.map.length + this.key.length * 3
     this.parts = asked.parts
     this.bytes =
@@ -286,11 +290,6 @@ export class Operation<Answer> implements Expiring {
     // With an initializer, V8 would box these numbers in all operations, once one operation has no deadline.
     this.timeout = 0
     this.endlessSince = 0
-  }
-
-  /** How many calls of the application the operation stands for. */
-  get calls(): number {
-    return this.callers === undefined ? 1 : this.callers.length
   }
 
   admit(this: Changing, number: number, timeout: Millis, now: Millis): void {

@@ -183,6 +183,8 @@ export const OPERATION = {
   handoverNote: 41,
   /** Tells a leader that the program of these intents and reservations has ended: their ids (u53 each). */
   orphans: 45,
+  /** Several linearizable reads of keys; see `native/format/wire/gets.ts`. */
+  gets: 46,
 } as const
 
 /** The statuses of replies, each with the bytes that follow it. */

@@ -12,6 +12,7 @@ import { BatchWriter } from '../../../../src/native/format/command/batch.ts'
 import { STATUS } from '../../../../src/native/format/command/command.ts'
 import { LEVEL } from '../../../../src/native/format/command/level.ts'
 import type { Channel } from '../../../../src/native/format/wire/channel.ts'
+import { readGets } from '../../../../src/native/format/wire/gets.ts'
 import {
   FRAME,
   OPERATION,
@@ -371,6 +372,14 @@ export class Engine {
     }
     if (operation === OPERATION.consumers) {
       this.#reply(channel, id, REPLY.status, text(this.world.consumers))
+      return
+    }
+    if (operation === OPERATION.gets) {
+      const writer = new ByteWriter()
+      writer.u8(FRAME.replies)
+      for (const [at, query] of readGets(bytes).entries())
+        writeReply(writer, at, REPLY.answered, this.world.machine(shard).query(query))
+      if (isHeard) this.#reply(channel, id, REPLY.answered, writer.copy())
       return
     }
     const isCommand = operation === OPERATION.command

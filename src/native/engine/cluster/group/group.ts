@@ -5,6 +5,7 @@ import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity
 import type { Millis, TimePorts } from '../../../../base/time.ts'
 import { readLeaseIds } from '../../../format/command/lease.ts'
 import type { Level } from '../../../format/command/level.ts'
+import { readGets } from '../../../format/wire/gets.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
 import type { Hosted } from '../../host/host.ts'
 import type { LogDevice, StoredSnapshot } from '../../host/log-device.ts'
@@ -22,7 +23,7 @@ import { Containment } from './containment.ts'
 import { Execution, type NodeMeters } from './execution.ts'
 import { OnlyCopy } from './only-copy.ts'
 import type { Question } from './piece-repair.ts'
-import { ColdReads, OVERLOADED_READS, type Read, Reads } from './reads.ts'
+import { ColdReads, OVERLOADED_READS, partsOf, type Read, Reads } from './reads.ts'
 import { ShardReplica } from './shard-replica.ts'
 import { WritePause } from './write-pause.ts'
 
@@ -342,6 +343,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     this.readCount++
     this.needsReview = true
     if (operation === OPERATION.keepAlive) readLeaseIds(bytes)
+    if (operation === OPERATION.gets) readGets(bytes)
     const wantsMark = operation === OPERATION.markedQuery
     const read = {
       source,
@@ -587,6 +589,11 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   #answerRead(read: Read): void {
+    if (read.operation === OPERATION.gets) for (const part of partsOf(read)) this.#answerOne(part)
+    else this.#answerOne(read)
+  }
+
+  #answerOne(read: Read): void {
     const shard = this.shard(read.shard)
     if (shard === undefined) return
     const mayWait = this.#mayPreload(shard) && read.operation === OPERATION.query

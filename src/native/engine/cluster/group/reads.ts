@@ -3,11 +3,13 @@
  * it is applied.
  */
 
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { readGets } from '../../../format/wire/gets.ts'
 import { OPERATION, REPLY } from '../../../format/wire/request.ts'
 import type { Machine } from '../../machine/machine.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { leaderHint, refusal } from '../stream/refusal.ts'
-import type { Source } from '../stream/source.ts'
+import { Source } from '../stream/source.ts'
 
 export interface Read {
   readonly source: Source
@@ -30,6 +32,7 @@ export interface ReadMark {
 export const READS: ReadonlySet<number> = new Set([
   OPERATION.query,
   OPERATION.markedQuery,
+  OPERATION.gets,
   OPERATION.keepAlive,
   OPERATION.copy,
 ])
@@ -129,6 +132,35 @@ export class Reads {
 
 function sizeOf({ bytes }: Read): number {
   return READ_OVERHEAD_BYTES + bytes.length
+}
+
+/** Turns a request `gets` into reads of their own, each of which may wait for a transaction or the disk. */
+export function partsOf(read: Read): readonly Read[] {
+  const queries = readGets(read.bytes)
+  const source = new Answers(read, queries.length)
+  return queries.map((bytes, id) => ({ ...read, source, id, operation: OPERATION.query, bytes }))
+}
+
+/** Sends the replies to the parts of a read as one answer, which fits into one frame of a source. */
+class Answers extends Source {
+  #missing: number
+  #room = 1_000_000
+
+  constructor({ source, id }: Read, count: number) {
+    const send = (frame: Uint8Array): boolean => {
+      source.reply(id, REPLY.answered, frame)
+      return true
+    }
+    super(false, send, [])
+    this.#missing = count
+  }
+
+  override reply(id: number, status: number, bytes: Uint8Array): void {
+    const fits = bytes.length <= this.#room
+    if (fits) this.#room -= bytes.length
+    super.reply(id, fits ? status : REPLY.leaderLost, fits ? bytes : NO_BYTES)
+    if (--this.#missing === 0) this.flush()
+  }
 }
 
 type ColdRead = Pick<Read, 'source' | 'id' | 'bytes'>

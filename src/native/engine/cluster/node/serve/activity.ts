@@ -10,6 +10,7 @@ import { countMessages, QUEUE_COMMAND } from '../../../../format/command/queue.t
 import { forEachBody } from '../../../../format/command/transaction.ts'
 import { readCommitRequest } from '../../../../format/wire/commit.ts'
 import { isCommand } from '../../../../format/wire/delivery.ts'
+import { readGets } from '../../../../format/wire/gets.ts'
 import { OPERATION, type Request } from '../../../../format/wire/request.ts'
 
 /** How many keys one sample counts by name. Later ones count only in the sum. */
@@ -103,6 +104,8 @@ export class Activity {
   #count({ operation, bytes, shard }: Omit<Request, 'id'>): void {
     const isQuery = operation === OPERATION.query || operation === OPERATION.markedQuery
     if (isQuery && bytes[0] === QUERY.get) this.#countAt(shard, placeAt('map', bytes, 1), 1)
+    if (operation === OPERATION.gets)
+      for (const query of readGets(bytes)) this.#countAt(shard, placeAt('map', query, 1), 1)
     if (operation === OPERATION.commit) {
       const { participants, command } = readCommitRequest(bytes)
       for (const part of [...participants, { shard, prepare: command }])

@@ -369,6 +369,7 @@ export class NodeRouter implements NodePart {
       case OPERATION.commit:
       case OPERATION.query:
       case OPERATION.markedQuery:
+      case OPERATION.gets:
       case OPERATION.watch:
       case OPERATION.consume:
       case OPERATION.settle:

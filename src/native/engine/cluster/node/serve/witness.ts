@@ -10,7 +10,12 @@ import type { Term } from '../../../protocol/core.ts'
 import type { Group } from '../../group/group.ts'
 
 /** The copy for a backup takes the usual round, because all its shards must have one moment. */
-const WITNESSED: ReadonlySet<number> = new Set([OPERATION.query, OPERATION.markedQuery, OPERATION.keepAlive])
+const WITNESSED: ReadonlySet<number> = new Set([
+  OPERATION.query,
+  OPERATION.markedQuery,
+  OPERATION.gets,
+  OPERATION.keepAlive,
+])
 
 export interface WitnessedRead extends Request {
   readonly witness: NodeId
