@@ -25,8 +25,6 @@ test('the command `troupe` loads the tables of `string-width` only on demand', (
   const read = (file: string): string => readFileSync(new URL(file, shared), 'utf8')
   const [chunk, ...others] = readdirSync(shared).filter((file) => read(file).includes('RGI_Emoji'))
   expect(others).toEqual([])
-  const uses = read(readdirSync(shared).find((file) => file.startsWith('this-process-')) ?? '').match(
-    new RegExp(`.*/${chunk}.*`, 'g'),
-  )
-  expect(uses).toEqual([expect.stringContaining('await import(')])
+  const uses = read('../../cli/any-command.cjs').match(new RegExp(`.*/${chunk}.*`, 'g'))
+  expect(uses).toEqual([expect.stringMatching(/^async function loadLayout/)])
 })

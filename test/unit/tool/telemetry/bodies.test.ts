@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { PassThrough } from 'node:stream'
 import { gzipSync } from 'node:zlib'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { Body, type BodyBudget, bodyBudget } from '../../../../src/tool/telemetry/bodies.ts'
 
 const MIB = 2 ** 20
@@ -12,7 +12,13 @@ const smallBudget = (): BodyBudget => bodyBudget(new Int32Array(1), 256)
 function begin(budget: BodyBudget, headers: object, limit = 6 * MIB) {
   const client = Object.assign(new PassThrough(), { headers })
   const body = new Body(client as unknown as IncomingMessage, budget)
-  return { client, body, read: body.read(limit) }
+  const read = body.read(limit)
+  // An upload that a test leaves open would fail later, beside another test.
+  onTestFinished(async () => {
+    client.end()
+    await Promise.allSettled([read])
+  })
+  return { client, body, read }
 }
 
 function send(budget: BodyBudget, bytes: Buffer, encoding?: string, limit?: number): Promise<Uint8Array> {
