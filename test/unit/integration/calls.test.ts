@@ -51,7 +51,9 @@ async function counted() {
   const tripsOf = async (task: () => Promise<unknown>): Promise<string[]> => {
     trips = []
     await task()
-    return trips.map((calls) => (calls.length === 1 ? `${calls[0]}` : `${calls.length} × ${[...new Set(calls)].join()}`))
+    return trips.map((calls) =>
+      calls.length === 1 ? `${calls[0]}` : `${calls.length} × ${[...new Set(calls)].join()}`,
+    )
   }
   return { troupe, tripsOf }
 }
