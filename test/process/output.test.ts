@@ -1,7 +1,9 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { openSync } from 'node:fs'
-import { afterEach, expect, test } from 'vitest'
+import { mkdtempSync, openSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, expect, onTestFinished, test } from 'vitest'
 import { endAll, main, OsProcess } from './os-process.ts'
 
 afterEach(endAll)
@@ -15,6 +17,16 @@ test('a command whose output does not fit on the disk reports it and fails', asy
   child.stderr?.on('data', (text) => (complaint += text))
   expect(await once(child, 'close')).toEqual([1, null])
   expect(complaint).toBe('troupe: standard output cannot be written (ENOSPC): the output is incomplete\n')
+})
+
+test('a command fails if its file takes only a part of the last piece of output', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-output-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const words = ['-c', 'ulimit -f 1; "$0" "$1" --help > "$2"', process.execPath, main, join(folder, 'help')]
+  expect(await new OsProcess('sh', words, { NODE_DISABLE_COMPILE_CACHE: '1' }).ended).toMatchObject({
+    code: 1,
+    stderr: 'troupe: standard output cannot be written (EFBIG): the output is incomplete\n',
+  })
 })
 
 test('if a command prints into a closed pipe, it ends without an error message, with the exit code for a broken pipe', async () => {

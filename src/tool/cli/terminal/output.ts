@@ -1,5 +1,6 @@
 /** Writes the output of commands. A command ends when its output cannot be written. */
 
+import { fstatSync, writeFileSync } from 'node:fs'
 import { safeLines } from './text.ts'
 
 /** The error when an output cannot be written: its disk is full, or the program that reads it has ended. */
@@ -33,12 +34,25 @@ export function print(lines: string | readonly string[]): Promise<void> {
 /** Writes bytes to standard output, like `print`. */
 export function write(bytes: Uint8Array | string): Promise<void> {
   if (process.stdout.isTTY) eraseProgress()
-  return new Promise((resolve, reject) => {
-    process.stdout.write(bytes, (error) => {
-      if (error) reject(new OutputError(error))
-      else resolve()
-    })
+  return new Promise<void>((resolve, reject) => {
+    // Node's stream reports success if a file has taken only a part of the bytes.
+    if (printsToFile()) resolve(writeFileSync(process.stdout.fd, bytes))
+    else process.stdout.write(bytes, (error) => (error ? reject(error) : resolve()))
+  }).catch((error: NodeJS.ErrnoException) => {
+    throw new OutputError(error)
   })
+}
+
+let isFile: boolean | undefined
+
+function printsToFile(): boolean {
+  try {
+    isFile ??= fstatSync(process.stdout.fd).isFile()
+  } catch {
+    // Windows cannot describe some devices.
+    isFile = false
+  }
+  return isFile
 }
 
 /** Writes a line to standard error, and ignores a failure. */
