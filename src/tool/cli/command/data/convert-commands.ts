@@ -77,6 +77,8 @@ const accept: Command = {
     const maps = [...others, ...named].map((map) => ({ name: map.name, kind: map.kind }))
     if (maps.length < 2) return failed(`fewer than two maps with keys have the name ${name}: see 'troupe maps'`)
     await catalogueOf(client).set(entryKey('accepted', name), maps, callOptions(line))
+    // A new revision of this entry makes HTTP servers look the name up again.
+    await catalogueOf(client).update(entryKey('defined', name), (known = []) => known, callOptions(line))
     return { json: { maps }, text: `${maps.map(mapWords).join(' and ')} may share their name` }
   }),
 }

@@ -3,6 +3,7 @@ import { catalogueOf, entryKey } from '../../../../../src/api/data/map/catalogue
 import { defineMap, type MapDefinition } from '../../../../../src/api/data/map/map.ts'
 import { MapHandle } from '../../../../../src/api/data/map/map-handle.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
+import { FakeTerminal } from '../../cli/fake-terminal.ts'
 import type { TestApi } from '../api.ts'
 import { type ApiWorld, openApiWorld } from '../cluster-api.ts'
 
@@ -102,6 +103,16 @@ test('a name no longer means a map that a request has cleared', async () => {
   await world.settled(api.get('POST /api/map/clear', '?map=m'))
   await world.settled(put('b'))
   expect(await keysByMap()).toEqual({ 'm@shop': 2 })
+})
+
+test('right after `troupe map accept`, the short name means the plain map', async () => {
+  await fill('placed')
+  await world.settled(put('a'))
+  const terminal = new FakeTerminal()
+  terminal.replaced = { map: api.troupe.map.bind(api.troupe), ...api.troupe.cluster }
+  expect(await world.settled(terminal.run('map accept m@+hash'))).toBe(0)
+  await world.settled(put('b'))
+  expect(await keysByMap()).toEqual({ m: 1, 'm@shop': 2 })
 })
 
 test('a remembered name gives no token more rights, and counts only in its namespace', async () => {
