@@ -188,7 +188,8 @@ function whenLost(response: ServerResponse, socket: Socket, undo: () => void): v
   response.once('close', () => {
     if (!response.writableFinished) undo()
     else {
-      socket.once('close', reset)
+      // A busy worker has many answers within this time.
+      socket.setMaxListeners(0).once('close', reset)
       setTimeout(() => socket.off('close', reset), RESET_MS).unref()
     }
   })

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { request as send } from 'node:http'
 import { gzipSync } from 'node:zlib'
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { HttpAnswer, HttpRequest } from '../../../../src/tool/server/http/exchange.ts'
 import { failureAnswer } from '../../../../src/tool/server/http/failure.ts'
 import { bodyBudget } from '../../../../src/tool/telemetry/bodies.ts'
@@ -30,6 +30,14 @@ test('the HTTP server refuses a body above the limit before all of it has arrive
     })
     expect(status).toBe(413)
   }
+})
+
+test('many answers that can be undone on one connection cause no warning of a leak', async () => {
+  const warn = vi.spyOn(process, 'emitWarning')
+  onTestFinished(() => warn.mockRestore())
+  const url = await open(async () => ({ ...found(''), undo() {} }))
+  for (let left = 30; left > 0; left--) await (await fetch(url)).text()
+  expect(warn).not.toHaveBeenCalled()
 })
 
 test('the HTTP server unpacks a body that is compressed with gzip', async () => {
