@@ -202,6 +202,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       delete: { args: ['name', 'options'] },
       overview: { ...LIST, isOptional: true },
       keyStats: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
+      hasRate: { args: ['name', 'options'], within: 'reads', isOptional: true },
       pauseKey: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
       purgeKey: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
     },

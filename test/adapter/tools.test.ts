@@ -159,6 +159,24 @@ describe.skipIf(Postgres.programs() === undefined)('the tools on PostgreSQL (ski
     expect(await output(server.address, 'export queue held')).toContain('taken')
   })
 
+  test('an HTTP worker loses no place of a rate, and gets no message that a program has purged', async () => {
+    const { troupe, ask } = await serve({ driver: await driverOfUrl(server.address) })
+    const rate = { limit: 3, per: '1h' } as const
+    for (const [name, options] of Object.entries({ rate: { rate }, keyed: { perKey: { rate } }, purged: {} })) {
+      const queue = troupe.queue(defineQueue(name, options))
+      for (const job of [1, 2, 3]) await queue.send(job, { key: 'ann' })
+      const receive = async (wait: string): Promise<{ receipt: string }[]> =>
+        JSON.parse((await ask(`POST /api/receive?queue=${name}&wait=${wait}`)).text).messages
+      for (const _ of [1, 2]) {
+        const settlements = (await receive('20s')).map(({ receipt }) => ({ receipt, outcome: 'acknowledge' }))
+        await ask(`POST /api/messages/settle?queue=${name} ${JSON.stringify({ settlements })}`)
+      }
+      if (name === 'purged') await queue.purge()
+      else await until(async () => (await queue.stats()).consumers.length === 0)
+      expect(await receive(name === 'purged' ? '0' : '20s')).toHaveLength(name === 'purged' ? 0 : 1)
+    }
+  })
+
   test('a command that looks creates no tables in a mistyped schema', async () => {
     for (const line of ['status', 'queues', 'map get users ann', 'queue purge mails', 'console']) {
       const errors = expect.stringContaining("NOT_FOUND: this database has no tables of Troupe in the schema 'typo'")

@@ -70,6 +70,8 @@ export interface QueueAdmin {
    * the whole queue. An engine may omit this method.
    */
   keyStats?(queue: string, key: string, options: CallOptions): Promise<QueueStats>
+  /** @internal Whether the queue or its keys have a rate, as of some seconds ago. */
+  hasRate?(queue: string, options: CallOptions): Promise<boolean>
   /** Like `purge`, for the messages of one key, or with `''` for those without a key. An engine may omit this method. */
   purgeKey?(queue: string, key: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number>
   /**

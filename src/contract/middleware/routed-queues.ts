@@ -14,6 +14,7 @@ import { type Facet, failWith, invoke, type Method, subjectOf } from './wrap.ts'
 type RoutedFacet = 'queueAdmin' | 'messages' | 'flows'
 
 const BY_KEY: readonly string[] = ['keyStats', 'pauseKey', 'purgeKey']
+const OF_ANY_ENGINE: readonly string[] = ['reportDeaths', 'hasRate', 'find', 'findLast', ...BY_KEY]
 
 export interface QueueRoutes {
   /** The engines that have queues of the program. */
@@ -69,15 +70,15 @@ export class RoutedQueues {
 
   /**
    * The facet has an optional method only if each engine with this facet has it, because callers have other ways. They
-   * have none for searches, for calls by key, or for `reportDeaths`, where they ask `engineOfQueue` instead. Only workflows call
-   * `payload`, so the engine of their queues decides.
+   * have none for searches, for calls by key, or for `reportDeaths` and `hasRate`, where they ask `engineOfQueue`
+   * first. Only workflows call `payload`, so the engine of their queues decides.
    */
   #facet(name: RoutedFacet): Facet {
     const facets = this.#having(name).map((engine) => engine[name] as object as Facet)
     const operations = operationsOf(name).filter(({ method }) => {
       if (method === 'payload') return this.#routes.find('troupe/workflow/')?.messages?.payload !== undefined
       const has = (facet: Facet): boolean => facet[method] !== undefined
-      return ['reportDeaths', 'find', 'findLast', ...BY_KEY].includes(method) ? facets.some(has) : facets.every(has)
+      return OF_ANY_ENGINE.includes(method) ? facets.some(has) : facets.every(has)
     })
     return Object.fromEntries(operations.map((operation) => [operation.method, this.#methodOf(operation)]))
   }

@@ -75,6 +75,10 @@ export const DEFAULT_QUEUE_RULES: QueueRules = {
   keyWeights: {},
 }
 
+export function hasRate({ rate, keyRate }: QueueRules): boolean {
+  return Number.isFinite(rate) || Number.isFinite(keyRate)
+}
+
 /** The rules of a topic. Infinity means no limit. */
 export interface TopicRules {
   /** The number of partitions, into which the records are divided by their keys. */

@@ -45,7 +45,7 @@ import {
   queueFull,
   removedMessage,
 } from '../../contract/errors.ts'
-import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
+import { DEFAULT_QUEUE_RULES, hasRate } from '../../contract/model/rules.ts'
 import { Removals } from '../../native/engine/machine/queue/removals.ts'
 import { PARTS_LIMIT } from '../../native/format/command/transaction.ts'
 import type { MemoryCalls } from './calls.ts'
@@ -209,6 +209,10 @@ export class MemoryQueues implements Queues, QueueAdmin, Messages, Flows, Schedu
 
   keyStats(name: string, key: string, options: CallOptions): Promise<QueueStats> {
     return this.#calls.answer(options, () => this.#named(name).stats(key))
+  }
+
+  hasRate(name: string, options: CallOptions): Promise<boolean> {
+    return this.#calls.answer(options, () => hasRate(this.#named(name).rules))
   }
 
   overview(options: CallOptions): Promise<readonly NamedQueueStats[]> {

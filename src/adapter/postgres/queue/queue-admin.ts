@@ -24,6 +24,10 @@ const COUNT_KEY: Statement = {
     FROM @.messages, @.shown(state, due_at) WHERE queue = $1 AND coalesce(long_key, key, '') = $2`,
   isWrite: false,
 }
+const WITH_RATE: Statement = {
+  text: 'SELECT name FROM @.queues WHERE name = $1 AND coalesce(rate, key_rate) IS NOT NULL',
+  isWrite: false,
+}
 const CONSUMERS: Statement = { text: 'SELECT * FROM @.consumer_states($1)', isWrite: false }
 const END_HOLDS = `SELECT count(@.pause_key($1, coalesce(long_key, key), false)) FROM @.rates
   WHERE queue = $1 AND NOT $2 AND held_until BETWEEN @.clock() AND ${PAUSE_MS}`
@@ -66,6 +70,10 @@ export class PostgresQueueAdmin implements QueueAdmin {
     const whole = await this.stats(queue, options, key)
     const own = await this.#parts.database.one<{ waiting: number }>(options, COUNT_KEY, [queue, bytesOf(key)])
     return { ...whole, ...own, ...(whole.holds && { held: own.waiting }) }
+  }
+
+  async hasRate(queue: string, options: CallOptions): Promise<boolean> {
+    return (await this.#parts.database.query(options, WITH_RATE, [queue])).length > 0
   }
 
   overview(options: CallOptions): Promise<readonly NamedQueueStats[]> {

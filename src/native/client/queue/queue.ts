@@ -27,6 +27,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { mergeConsumers, messageId, movedMessage, readMessageId } from '../../../contract/convention/message.ts'
 import { checkUnused, movedBeyondTtl, removedMessage, tooOld } from '../../../contract/errors.ts'
+import { hasRate } from '../../../contract/model/rules.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { LEVEL_0_6 } from '../../format/command/level.ts'
 import {
@@ -200,6 +201,10 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   async keyStats(queue: string, key: string | undefined, options: CallOptions): Promise<QueueStats> {
     const [all, consumers] = await Promise.all([this.#stats(queue, options, key), this.#consumers({ queue }, options)])
     return sumOf(all, consumers, this.#router.clock.wallTime())
+  }
+
+  async hasRate(name: string, options: CallOptions): Promise<boolean> {
+    return hasRate((await this.#rules.prepare({ name }, options)).rules)
   }
 
   async overview(options: CallOptions): Promise<readonly NamedQueueStats[]> {

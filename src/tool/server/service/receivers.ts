@@ -14,7 +14,7 @@ import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
 import { queueNamed } from '../../operation/dataset.ts'
 import { placeIn } from './holdings.ts'
-import { ClientMessage, GRACE_MS, type Holder } from './reception.ts'
+import { ClientMessage, type Holder } from './reception.ts'
 
 /** How long a request waits for further messages after the first one. */
 const LINGER_MS: Millis = 20
@@ -57,7 +57,7 @@ export class Receivers {
   }
 
   /** Returns an empty list if no message comes in time. Rejects with the signal's reason when the client hangs up. */
-  receive(troupe: Troupe, namespace: string, options: ReceptionOptions): Promise<readonly ClientMessage[]> {
+  async receive(troupe: Troupe, namespace: string, options: ReceptionOptions): Promise<readonly ClientMessage[]> {
     const place = placeIn(namespace, 'queue', options.queue)
     const key = keyOf(place, options.consumer)
     const resting = [...this.kept].filter((one) => one.key === key && one.isResting)
@@ -67,10 +67,10 @@ export class Receivers {
     if (found !== undefined) return found.take(options)
     for (const other of resting) if (other.hasOffer) void other.drain()
     const queue = troupe.queue(queueNamed(options.queue)) as Queue
-    const receiver = new Receiver(this, queue, place, options)
     const isSoon = this.ports.clock.now() - (this.#freedAt.get(key) ?? Number.NEGATIVE_INFINITY) <= KEPT_MS
-    if (isSoon && this.kept.size < MOST_KEPT && KEEPING_ENGINES.has(engineOf(storageOf(troupe), queue.name).name))
-      this.kept.add(receiver)
+    const isKept = isSoon && (await givesBackFreely(troupe, queue.name, options.lasting))
+    const receiver = new Receiver(this, queue, place, options)
+    if (isKept && this.kept.size < MOST_KEPT) this.kept.add(receiver)
     return receiver.take(options)
   }
 
@@ -84,6 +84,13 @@ export class Receivers {
     setNewest(this.#freedAt, receiver.key, this.ports.clock.now(), MOST_KEPT)
     return this.kept.has(receiver) && !this.#isStopping()
   }
+}
+
+/** A message that goes back has still used its place in a rate. */
+async function givesBackFreely(troupe: Troupe, queue: string, signal: AbortSignal): Promise<boolean> {
+  const parts = storageOf(troupe)
+  if (!KEEPING_ENGINES.has(engineOf(parts, queue).name)) return false
+  return (await parts.driver.queueAdmin.hasRate?.(queue, { signal, timeout: DELIVERY_MS }).catch(() => true)) === false
 }
 
 /** A consumer that serves one request at a time. A message begins its attempt only when a request takes it. */
@@ -145,8 +152,8 @@ class Receiver implements Holder {
       if (lasting.aborted || !this.#all.kept.has(this)) await this.drain()
       if (this.room > 0) this.#rest()
       signal.throwIfAborted()
-      await allEnded(taken.map(({ message }) => message.extend(lease + GRACE_MS)))
-      return taken
+      const isHeld = await allEnded(taken.map((message) => message.lease(lease)))
+      return taken.filter((_, at) => isHeld[at])
     } catch (error) {
       if (this.#state === 'asked') this.#state = 'resting'
       await Promise.allSettled([this.drain(), ...taken.map((message) => message.release())])

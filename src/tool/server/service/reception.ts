@@ -5,6 +5,7 @@ import { isKeyConflict } from '../../../api/message/settlement.ts'
 import { defined } from '../../../base/argument.ts'
 import { RETRY_HEADER } from '../../../base/binary/headers.ts'
 import { checkedDuration } from '../../../base/duration.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { backoffOf } from '../../../contract/convention/attempts.ts'
@@ -16,7 +17,7 @@ import { addChanges } from './transaction.ts'
  * How much longer than its client the server holds a message, so that it can report the failed attempt. A lease that
  * ends in the server gives the message back without counting the attempt.
  */
-export const GRACE_MS: Millis = 2_000
+const GRACE_MS: Millis = 2_000
 
 /** How long an acknowledgement waits for keys that a transaction holds, and how often it tries. */
 const CONFLICT_MS: Millis = 1_000
@@ -54,6 +55,18 @@ export class ClientMessage implements Held {
 
   get lost(): AbortSignal {
     return this.message.signal
+  }
+
+  /** Begins the client's lease. Returns false if the message is gone, as after a purge. */
+  async lease(duration: Millis): Promise<boolean> {
+    try {
+      await this.message.extend(duration + GRACE_MS)
+      return true
+    } catch (error) {
+      if (!isTroupeError(error, 'FENCED', 'LEASE_LOST')) throw error
+      await this.#abandon(async () => {})
+      return false
+    }
   }
 
   release(): Promise<void> {

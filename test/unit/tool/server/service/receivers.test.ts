@@ -1,6 +1,7 @@
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { historyTopicsOf } from '../../../../../src/api/message/history.ts'
-import { defineQueue } from '../../../../../src/api/message/queue.ts'
+import { defineQueue, type QueueOptions } from '../../../../../src/api/message/queue.ts'
+import { DeliveredMessage } from '../../../../../src/native/client/queue/delivered.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
 import { Receivers } from '../../../../../src/tool/server/service/receivers.ts'
@@ -10,12 +11,13 @@ import { TestApi } from '../api.ts'
 import { openApiWorld } from '../cluster-api.ts'
 
 /** A server whose client has done two of `count` jobs in quick succession, so that the server keeps its consumer. */
-async function busyWorker(count: number, { nodes = ['n1'], history = false } = {}) {
+async function busyWorker(count: number, { nodes = ['n1'], ...options }: QueueOptions & { nodes?: string[] } = {}) {
   const { cluster, serve, settled } = await openApiWorld(nodes)
   const api = await serve('n1')
-  const queue = api.troupe.queue(defineQueue('jobs', { history }))
+  const queue = api.troupe.queue(defineQueue('jobs', options))
   const opened = vi.spyOn(Object.getPrototypeOf(queue), 'receive').mockClear()
-  await settled(queue.sendAll(Array.from({ length: count }, (_, at) => at)))
+  const key = options.perKey && { key: 'ann' }
+  await settled(Promise.all(Array.from({ length: count }, (_, at) => queue.send(at, key))))
   const receive = async (more = '') => (await settled(api.get('POST /api/receive', `?queue=jobs${more}`))).messages
   const settle = (messages: readonly { readonly receipt: string }[], outcome = 'acknowledge') =>
     settled(
@@ -59,6 +61,30 @@ test('if the client does not ask again, its next message goes back after 100 ms 
   const { partitions } = await settled(api.get('GET /api/topic', `?topic=${events.name}`))
   // Each of the two jobs has started and completed.
   expect(partitions.reduce((sum, { records }) => sum + records, 0)).toBe(4)
+})
+
+const rate = { limit: 3, per: '1h' } as const
+test.each([{ rate }, { perKey: { rate } }])('a client that pauses loses no place of the rate %j', async (options) => {
+  const { cluster, receive } = await busyWorker(3, options)
+  await cluster.run(200)
+  expect(await receive('&wait=0')).toMatchObject([{ attempt: 1 }])
+})
+
+test('a purge by a program removes the reserved message', async () => {
+  const { settled, queue, receive } = await busyWorker(3)
+  expect(await settled(queue.purge())).toBe(1)
+  expect(await receive('&wait=0')).toEqual([])
+})
+
+test('a request does not fail if the server learns too late that its message was purged', async () => {
+  const { queue, receive } = await busyWorker(3)
+  const extend = vi.spyOn(DeliveredMessage.prototype, 'extend')
+  extend.mockImplementationOnce(async function (this: DeliveredMessage, lease, options) {
+    await queue.purge()
+    return this.extend(lease, options)
+  })
+  onTestFinished(() => extend.mockRestore())
+  expect(await receive('&wait=0')).toEqual([])
 })
 
 test('a client that pauses between its requests leaves no consumer behind', async () => {
