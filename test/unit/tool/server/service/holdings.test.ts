@@ -79,15 +79,17 @@ describe('messages that a client receives', () => {
     expect(await queue.delete()).toBe(1)
   })
 
-  test('if one of several messages is removed before the HTTP answer with them is sent, the others go back to the queue at once', async () => {
+  test('if one of several messages is removed before the HTTP answer with them is sent, the client gets the others', async () => {
     const { queue, pass, start } = receive(3)
     const { id } = await queue.send('a')
     await queue.send('b')
-    const failure = start().catch((error: unknown) => error)
+    const taken = start()
     await pass(1)
     await queue.remove(id)
     await pass(30)
-    expect(await failure).toMatchObject({ code: 'FENCED' })
-    expect(await queue.stats()).toMatchObject({ waiting: 1, leased: 0, consumers: [] })
+    expect(await taken).toMatchObject([{ message: { value: 'b' } }])
+    await (await taken)[0]?.settle({ outcome: 'acknowledge' })
+    await pass(1)
+    expect(await queue.stats()).toMatchObject({ waiting: 0, leased: 0, consumers: [] })
   })
 })

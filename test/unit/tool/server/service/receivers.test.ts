@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { historyTopicsOf } from '../../../../../src/api/message/history.ts'
 import { defineQueue, type QueueOptions } from '../../../../../src/api/message/queue.ts'
+import { TroupeError } from '../../../../../src/base/error.ts'
 import { DeliveredMessage } from '../../../../../src/native/client/queue/delivered.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
@@ -85,6 +86,17 @@ test('a request does not fail if the server learns too late that its message was
   })
   onTestFinished(() => extend.mockRestore())
   expect(await receive('&wait=0')).toEqual([])
+})
+
+test('if the lease of one message cannot begin, the request fails, and all its messages go back at once', async () => {
+  const { cluster, receive, stats } = await busyWorker(4)
+  const extend = vi
+    .spyOn(DeliveredMessage.prototype, 'extend')
+    .mockRejectedValueOnce(new TroupeError('TIMEOUT', 'late'))
+  onTestFinished(() => extend.mockRestore())
+  await expect(receive('&limit=3')).rejects.toThrow('TIMEOUT')
+  await cluster.run(5)
+  expect(await stats()).toMatchObject({ waiting: 2, leased: 0, consumers: [] })
 })
 
 test('a client that pauses between its requests leaves no consumer behind', async () => {
