@@ -1,7 +1,8 @@
 /** A worker on PostgreSQL keeps its promises and its cost while many messages wait. */
 
 import { Client } from 'pg'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { required } from '../../src/base/assert.ts'
 import { defineQueue, open, type Troupe } from '../../src/entry/index.ts'
 import { postgres } from '../../src/entry/postgres.ts'
 import { endAll } from '../process/os-process.ts'
@@ -50,6 +51,34 @@ describe.skipIf(Postgres.programs() === undefined)('a backlog in PostgreSQL (ski
     const before = await fetched(client)
     await work()
     expect((await fetched(client)) - before).toBeLessThan(400)
+  })
+
+  test('a look behind a message reads no rows of other keys, and few large payloads', async () => {
+    const client = await new Client(server.address).connect()
+    onTestFinished(() => client.end())
+    const driver = postgres(server.address)
+    onTestFinished(() => driver.close())
+    const jobs = troupe.queue(defineQueue<unknown>('behind'))
+    const { id: after } = await jobs.send(0, { key: 'own', ...LONG_TIMEOUT })
+    await jobs.send(1, { key: 'own', ...LONG_TIMEOUT })
+    await jobs.sendAll(upTo(1000), { key: 'other', ...LONG_TIMEOUT })
+    const range = { ...LONG_TIMEOUT, after, key: 'own', isAfterKey: true, limit: 50 }
+    const look = () => Array.fromAsync(required(driver.messages, 'messages').peek('behind', 'waiting', range))
+    const asked = vi.spyOn(Client.prototype, 'query')
+    onTestFinished(() => asked.mockRestore())
+    expect(await look()).toHaveLength(1)
+    const statements = asked.mock.calls.map(([given]) => given as unknown as { text?: string; values: unknown[] })
+    const { text = '', values } = required(
+      statements.findLast((each) => each.text?.includes('"firstError"')),
+      'the statement',
+    )
+    await client.query('BEGIN')
+    const before = await fetched(client)
+    await client.query(text, values)
+    expect((await fetched(client)) - before).toBeLessThan(100)
+
+    for (const _ of upTo(20)) await jobs.send(new Uint8Array(400_000), { key: 'own', ...LONG_TIMEOUT })
+    expect(await look()).toHaveLength(3)
   })
 
   test('the figures of a queue read few rows, and agree with its messages after each kind of change', async () => {

@@ -154,7 +154,10 @@ export interface PeekRange {
   readonly after?: string
   /** The key that the caller looks for. An engine may leave out the messages of other keys. */
   readonly key?: string
-  /** @internal Whether the message `after` has this `key`, so that an engine need not search its other shards. */
+  /**
+   * @internal Whether the message `after` has this `key`, so that an engine need not search its other keys and shards.
+   * It may then stop early, and leave out the messages whose delay has just ended.
+   */
   readonly isAfterKey?: boolean
 }
 

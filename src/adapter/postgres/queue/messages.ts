@@ -23,6 +23,7 @@ import { NEVER } from '../schema/queues.ts'
 import { wholeOf } from '../write/sending.ts'
 
 const PAGE = 100
+const BEHIND_BYTES = 1024 * 1024
 /** The number of shards that ids of messages name: ids are unique in the whole database, so one is enough. */
 const SHARDS = 1
 
@@ -43,6 +44,15 @@ const PEEK_DELAYED: Statement = {
     SELECT * FROM @.messages WHERE queue = $1 AND key = @.short($5) AND state = 'delayed'
     UNION ALL SELECT * FROM @.messages WHERE queue = $1 AND key = @.short($5) AND state = 'retrying'
   ) own WHERE @.shown(state, due_at) = $2 AND id + 0 > $3 ORDER BY id + 0 LIMIT $4`,
+  isWrite: false,
+}
+/** Reads only the index by key, and stops at `BEHIND_BYTES`. Each outcome of a child may look for further ones. */
+const PEEK_BEHIND: Statement = {
+  text: `SELECT ${COLUMNS} FROM (
+    SELECT *, sum(length(payload)) OVER (ORDER BY coalesce(place, id) ROWS UNBOUNDED PRECEDING) AS bytes FROM @.messages
+    WHERE queue = $1 AND key = @.short($2) AND state = 'behind' AND coalesce(place, id) > $3
+    ORDER BY coalesce(place, id) LIMIT $4
+  ) own WHERE bytes <= ${BEHIND_BYTES} ORDER BY coalesce(place, id)`,
   isWrite: false,
 }
 const INSPECT: Statement = {
@@ -109,8 +119,14 @@ export class PostgresMessages implements Messages {
   async *peek(
     queue: string,
     state: Exclude<MessageState, 'done'>,
-    { limit, after, key, ...call }: CallOptions & PeekRange,
+    { limit, after, key, isAfterKey, ...call }: CallOptions & PeekRange,
   ): AsyncGenerator<InspectedMessage> {
+    if (isAfterKey === true && key && after && state === 'waiting') {
+      const values = [queue, bytesOf(key), numberOf(after), limit]
+      for (const row of await this.#parts.database.query<MessageRow>(call, PEEK_BEHIND, values))
+        yield this.#inspected(row)
+      return
+    }
     const statement = key && state === 'delayed' ? PEEK_DELAYED : PEEK
     let last = after === undefined ? 0n : numberOf(after)
     for (let left = limit; left > 0;) {
