@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { PostgresMessages } from '../../src/adapter/postgres/queue/messages.ts'
 import {
   defineEntity,
   defineMap,
@@ -177,6 +178,34 @@ describe.skipIf(Postgres.programs() === undefined)('a PostgreSQL that goes back 
     expect((await first(kept.revision)).value).toMatchObject({ key: 'flushed' })
     expect((await first(kept.revision - 1n)).value).toMatchObject({ key: 'a' })
     expect(warned.mock.calls.filter(([words]) => String(words).includes('failed over'))).toHaveLength(1)
+  })
+
+  test('a parent gets the outcomes whose common commit is lost before their messages are removed', async () => {
+    const numbers = [1, 2, 3, 4, 5, 6]
+    const child = defineWorkflow('child', async (_, number: number) => number)
+    const parent = defineWorkflow('parent', (flow) => Promise.all(numbers.map((number) => flow.child(child, number))))
+    const first = await start({ workflows: [parent] })
+    const { id } = await first.workflow(parent).start(undefined, LONG)
+    await until(async () => (await first.workflow(parent).run(id).status(LONG))?.state === 'waiting')
+    await first.close()
+    const troupe = await start({ workflows: [child] })
+    const ended = () => Array.fromAsync(troupe.workflows.list({ ...LONG, state: 'completed' }))
+    await until(async () => (await ended()).length === numbers.length)
+
+    const goBack = await server.keep('failover')
+    const { remove } = PostgresMessages.prototype
+    let failover: Promise<void> | undefined
+    const removal = vi.spyOn(PostgresMessages.prototype, 'remove')
+    removal.mockImplementation(async function (this: PostgresMessages, ...given) {
+      failover ??= goBack().then(() => sleep(100))
+      await failover
+      return remove.apply(this, given)
+    })
+    ends.push(() => removal.mockRestore())
+    await start({ workflows: [parent] })
+    await until(() => failover !== undefined)
+    await failover
+    expect(await troupe.workflow(parent).run(id).result({ timeout: 60_000 })).toEqual(numbers)
   })
 
   test('only unreplicated writes are lost under load, and no key names two effects', {

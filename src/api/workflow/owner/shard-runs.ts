@@ -14,9 +14,10 @@ import { isFencedOut } from '../../entity/run/group-commit.ts'
 import type { Request } from '../../entity/run/request.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import { notFound } from '../history/commands.ts'
+import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { RunHistory } from '../history/history.ts'
-import type { Command, Start } from '../history/mail.ts'
+import type { Command, Outcome, Start } from '../history/mail.ts'
 import type { RunLog, Writer } from '../history/run-log.ts'
 import { endOf, type RunStore } from '../history/store.ts'
 import { checked } from '../run/checked.ts'
@@ -210,15 +211,25 @@ export class ShardRuns implements Residents, Home {
       return this.#await(request, (head) => hasEnded(head) || (head.stream?.length ?? 0) > question.offset || undefined)
     if (question?.type === 'update') return this.#update(request, question)
     if (question?.type === 'query') return this.#query(request, question)
-    if (question?.type === 'outcomes') return this.#outcomes(request, [given, ...question.more])
+    if (question?.type === 'outcomes') {
+      const outcomes = [given as Outcome, ...question.more]
+      return question.isRepeat ? this.#repeatedOutcomes(request, outcomes) : this.#outcomes(request, outcomes)
+    }
     const command = 'isUnchecked' in given ? await checked(this.definition, given, this.store.values) : given
     request.resolve(await this.#residentOf(id).command(command, request))
   }
 
-  async #outcomes(request: Request, outcomes: readonly Command[]): Promise<void> {
+  async #outcomes(request: Request, outcomes: readonly Outcome[]): Promise<void> {
     const resident = this.#residentOf(request.id)
     await Promise.all(outcomes.map((outcome) => resident.command(outcome, request)))
     request.resolve(resident.log.history.children.size)
+  }
+
+  /** Takes only the outcomes for which the stored run still waits, because it may also have lost the start of a child. */
+  async #repeatedOutcomes(request: Request, outcomes: readonly Outcome[]): Promise<void> {
+    const plan = ({ history }: Draft): Outcome[] => outcomes.filter(({ parent }) => history.children.has(parent.call))
+    const lost = await this.#residentOf(request.id).log.write({ plan, reads: 'again' })
+    return lost.length > 0 ? this.#outcomes(request, lost) : request.resolve(undefined)
   }
 
   async #query(request: Request, asked: Asked): Promise<void> {

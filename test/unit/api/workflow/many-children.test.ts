@@ -127,7 +127,7 @@ test('the messages stay if the parent has moved to a program of 0.5.0, which tak
   const codec = new ValueCodec()
   const answers = [5, undefined]
   const commander = {
-    store: { workflow: 'parent', parts: { driver, codec } },
+    store: { workflow: 'parent', parts: { driver, codec, clock: stage.world.time } },
     tellOutcomes: async () => answers.shift(),
   }
   await stage.tell(deliverOutcomes(commander as never, { id, key: 'a', value: codec.decode(payload) as never, sentAt }))
