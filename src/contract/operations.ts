@@ -30,7 +30,7 @@ export interface Arguments {
   /** Options that may name another queue. */
   readonly target: Contract.CallOptions & { readonly to?: Contract.NamedQueue }
   readonly subscription: Contract.SubscribeOptions
-  /** The last argument: a function that the driver applies to the result. Spans and metrics do not include it. */
+  /** The last argument: a function that the driver applies to the result of each key. Spans and metrics do not include it. */
   readonly convert: (result: never, key: never) => unknown
 }
 

@@ -86,7 +86,11 @@ export function observed(
   observe: (args: unknown[]) => Promise<unknown>,
 ): Promise<unknown> {
   if (operation.args.at(-1) !== 'convert') return observe(args)
-  return observe(args.with(-1, (result: unknown) => result)).then(args.at(-1) as Method)
+  const convert = args.at(-1) as Method
+  const result = observe(args.with(-1, (found: unknown) => found))
+  if (operation.method !== 'getAllAs') return result.then(convert)
+  const keys = args[1] as readonly string[]
+  return result.then((all) => (all as readonly unknown[]).map((found, at) => convert(found, keys[at])))
 }
 
 /**
