@@ -60,8 +60,13 @@ export class WebSessions<Session extends WithCookie> implements StoreMap<string>
     const text = this.#textOf(session)
     const options = { ...this.call, ttl: lifetime(this.timeLeft(session)) }
     const earlier = this.#guesses.get(id)
-    if (earlier !== undefined) await earlier.catch(() => undefined)
-    else if (revision !== undefined) {
+    if (earlier !== undefined) {
+      try {
+        await earlier
+      } catch {
+        // The earlier save reports its error. A call of `catch` would let a save in its callback overtake this one.
+      }
+    } else if (revision !== undefined) {
       const guess = this.map.set(id, text, { ...options, ifRevision: revision }).catch(ignoreConflict)
       this.#guesses.set(id, guess)
       try {

@@ -1,3 +1,4 @@
+import { promisify } from 'node:util'
 import cookie from '@fastify/cookie'
 import session from '@fastify/session'
 import fastify from 'fastify'
@@ -61,6 +62,21 @@ test.each([
   expect([(await slow).status, thief.cookie]).toEqual([200, 'sessionId='])
   thief.cookie = stolen
   expect([await ann.read(`${a}/user`), await thief.read(`${a}/user`)]).toEqual([user, 'nobody'])
+})
+
+test('a save in the callback of an earlier one does not overtake the save between them', async () => {
+  const [troupe] = await twoPrograms()
+  const store = sessionStore(troupe)
+  const read = promisify(store.get)
+  const save = (user: string, done = (): void => {}) => store.compareAndSet?.('id', 'id', { user } as never, done)
+  await promisify(store.set)('id', {} as never)
+  await read('id')
+  await new Promise<void>((resolve) => {
+    save('first', () => save('third', resolve))
+    save('second')
+  })
+  await pass(1000)
+  expect(await read('id')).toEqual({ user: 'third' })
 })
 
 test('without an engine a request fails, and does not look logged out', async () => {
