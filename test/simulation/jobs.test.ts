@@ -76,6 +76,39 @@ test('a burst of acknowledgements whose entries exceed the outbox all succeed, a
   expect(await scene.settled(all(queue.history()))).toHaveLength(100)
 })
 
+test('the deletion of a queue right after a burst of acknowledgements leaves no entry in its history', async () => {
+  const scene = await Scene.begin({ shards: 3, delayMs: 5 })
+  onTestFinished(() => scene.close())
+  const [jobs, count] = [defineQueue<number>('jobs', { history: true, single: true }), 1800]
+  const queue = scene.application().troupe.queue(jobs)
+  await scene.settled(queue.sendAll(Array.from({ length: count }, () => 1)))
+  const acknowledgeAll = async (): Promise<void> => {
+    const held = []
+    for await (const message of queue.receive({ prefetch: count })) {
+      if (held.push(message) < count) continue
+      await Promise.all(held.map((each) => each.acknowledge()))
+      return
+    }
+  }
+  await scene.settled(acknowledgeAll().then(() => queue.delete()))
+  await scene.pass(2000)
+  expect(await scene.settled(all(scene.application().troupe.queue(jobs).history({ limit: 1 })))).toEqual([])
+})
+
+test('a queue with a history can be deleted while other messages wait in an outbox for room', async () => {
+  const scene = await Scene.begin({ shards: 3 })
+  onTestFinished(() => scene.close())
+  const { troupe } = scene.application()
+  const full = defineQueue<number>('full', { single: true, limit: 1 })
+  const sources = troupe.queue(defineQueue<number>('sources'))
+  sources.work((_, context) => context.emit(full, 1))
+  await scene.settled(Promise.all(Array.from({ length: 12 }, (_, at) => sources.send(1, { key: `${at}` }))))
+  const queue = troupe.queue(defineQueue<number>('jobs', { history: true }))
+  await scene.pass(1000)
+  await scene.settled(queue.delete())
+  await expect(scene.settled(all(troupe.queue(defineQueue('jobs')).history()))).rejects.toThrow('keeps no history')
+})
+
 test('a backup has the history and the waiting notices, and a paused restoration still calls the hook', async () => {
   const scene = await Scene.begin({ shards: SHARDS })
   const queue = scene.application().troupe.queue(defineQueue('jobs', { history: true }))

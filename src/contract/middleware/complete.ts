@@ -65,6 +65,7 @@ export function completeDriver(
     name,
     ...(driver.lacks && { lacks: driver.lacks }),
     ...(driver.ping && { ping: driver.ping.bind(driver) }),
+    ...(driver.catchUp && { catchUp: driver.catchUp.bind(driver) }),
     ...(driver.isWithin && { isWithin: driver.isWithin.bind(driver) }),
     ...(driver.spans === undefined ? {} : { spans: driver.spans }),
     ...(driver.migration && { migration: driver.migration }),

@@ -5,7 +5,7 @@
 
 import { RecentNames } from '../../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, Delivery, NamedTopic } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
@@ -14,6 +14,7 @@ import { KnownRules } from '../../../contract/convention/known-rules.ts'
 import { keptRules } from '../../../contract/convention/retention.ts'
 import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { outside } from '../../../contract/middleware/within.ts'
+import { waitAtMost } from '../../data/waiting.ts'
 import { type HistoryOption, type HistoryRules, type HistoryTopics, historyTopicsOf } from '../history.ts'
 import type { MessageParts, QueueHistories } from '../parts.ts'
 import type { TopicDefinition } from '../topic.ts'
@@ -116,8 +117,18 @@ export class Histories implements QueueHistories {
     await allEnded(LISTENERS.map((listener) => this.#deleteNotices(name, listener, options)))
     if (!this.#isSupported(name) || (await this.#get(name, options)) === undefined) return
     const { finished, events } = historyTopicsOf(name, { count: 1, age: 1, bytes: 1 })
+    await this.#awaitRecords(options)
     for (const topic of [finished, events]) await parts.driver.topicAdmin.delete(topic.name, options)
     await parts.driver.maps.delete(CATALOGUE, keyOf(name), options)
+  }
+
+  /** A record in an outbox would create its topic again. Messages for a full queue stay there, so the wait has an end. */
+  async #awaitRecords({ signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions): Promise<void> {
+    const parts = this.#partsOf()
+    const over = new AbortController()
+    const arrived = parts.driver.catchUp?.({ signal: over.signal }).catch(() => undefined)
+    if (arrived !== undefined) await waitAtMost(parts, Math.min(timeout, DEFAULT_TIMEOUT_MS), arrived, signal)
+    over.abort()
   }
 
   #isSupported(name: string): boolean {
