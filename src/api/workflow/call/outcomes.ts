@@ -3,7 +3,6 @@
  * the worker reads those behind its own, and removes them once the parent has them. A repeat changes nothing.
  */
 
-import type { Millis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import type { QueueMessage } from '../../message/queue.ts'
 import { isRefusal } from '../definition/define.ts'
@@ -14,8 +13,6 @@ import type { Commander } from './commander.ts'
 const FEWEST = 3
 /** The size of one call. */
 const MOST = { outcomes: 500, bytes: 512 * 1024 } as const
-/** No failover is over sooner. */
-const FAILOVER_MS: Millis = 100
 
 type OutcomeMessage = Pick<QueueMessage<Outcome>, 'id' | 'key' | 'value' | 'sentAt'>
 
@@ -29,7 +26,7 @@ export async function deliverOutcomes(commander: Commander, own: OutcomeMessage)
 
 async function deliverBehind(commander: Commander, own: OutcomeMessage, open: number): Promise<void> {
   const { id: after, key } = own
-  const { driver, codec, clock } = commander.store.parts
+  const { driver, codec } = commander.store.parts
   const { name } = mailOf(commander.store.workflow)
   const range = { after, key, isAfterKey: true, limit: Math.min(open, MOST.outcomes) }
   const [ids, outcomes]: [string[], Outcome[]] = [[], []]
@@ -44,12 +41,10 @@ async function deliverBehind(commander: Commander, own: OutcomeMessage, open: nu
     outcomes.push(outcomeOf(mail, message.sentAt))
   }
   const [first, ...more] = outcomes
-  const began = clock.now()
   if (first === undefined || (await commander.tellOutcomes(key, first, more)) === undefined) return
   await Promise.allSettled(ids.map((id) => driver.messages.remove(name, id, NO_OPTIONS)))
   // Unlike an acknowledgement, a removal also succeeds in a database that has meanwhile lost the parent's commit.
-  if (clock.now() - began >= FAILOVER_MS)
-    await commander.tellOutcomes(key, outcomeOf(own.value, own.sentAt), outcomes, true)
+  await commander.tellOutcomes(key, outcomeOf(own.value, own.sentAt), outcomes, true)
 }
 
 function outcomeOf({ parent, isDone, value }: Outcome, sentAt: number): Outcome {
