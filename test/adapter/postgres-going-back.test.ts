@@ -197,7 +197,7 @@ describe.skipIf(Postgres.programs() === undefined)('a PostgreSQL that goes back 
     let failover: Promise<void> | undefined
     const removal = vi.spyOn(PostgresMessages.prototype, 'remove')
     removal.mockImplementation(async function (this: PostgresMessages, ...given) {
-      failover ??= goBack().then(() => sleep(100))
+      failover ??= goBack()
       await failover
       return remove.apply(this, given)
     })
