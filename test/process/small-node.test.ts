@@ -9,6 +9,8 @@ const VALUES = Math.ceil((MEGABYTES * 2 ** 20) / 2000)
 const LIMIT_MB = 256
 const MARGIN_MB = 32
 const LONGEST_MS = 4000 * MEGABYTES
+/** In a container of this size, V8 takes 2 MB. On a large machine it takes 16 or 32, by chance (decision 115). */
+const YOUNG_LIMIT = '--max-semi-space-size=16'
 const CASES = [
   ['one node with the option `memory`', 1, false],
   ['one node in a cgroup', 1, true],
@@ -23,11 +25,8 @@ test.for(IS_CAMPAIGN ? CASES.slice(1) : CASES.slice(0, 1))(
       // A node finds the limit of its cgroup by itself.
       const given = JSON.stringify(hasCgroup ? options : { ...options, memory: `${LIMIT_MB} MB` })
       const program = [join(root, 'test/process/small-node.mjs'), given, `${VALUES}`, `${count}`, `${place}`]
-      const [command = '', ...words] = [
-        ...(hasCgroup ? inCgroup(LIMIT_MB * 2 ** 20) : []),
-        process.execPath,
-        ...program,
-      ]
+      const node = hasCgroup ? [...inCgroup(LIMIT_MB * 2 ** 20), process.execPath] : [process.execPath, YOUNG_LIMIT]
+      const [command = '', ...words] = [...node, ...program]
       return new OsProcess(command, words)
     })
     await Promise.all(nodes.map((node) => node.says('}', LONGEST_MS)))
