@@ -165,6 +165,8 @@ describe.skipIf(!hasNats)('hosted NATS (these tests are skipped without nats-ser
     })
     onTestFinished(() => client.close())
     const { connection } = await client.connect(new Deadline({ timeout: 60_000 }))
+    // The server names the others only after its answer to the handshake.
+    await connection.flush()
     await first.kill()
     await connection.closed()
     const next = await client.connect(new Deadline({ timeout: 60_000 }))

@@ -193,7 +193,7 @@ describe.skipIf(Postgres.programs() === undefined)('a PostgreSQL that goes back 
     await until(async () => (await ended()).length === numbers.length)
 
     const goBack = await server.keep('failover')
-    const { remove } = PostgresMessages.prototype
+    const remove = Reflect.get(PostgresMessages.prototype, 'remove')
     let failover: Promise<void> | undefined
     const removal = vi.spyOn(PostgresMessages.prototype, 'remove')
     removal.mockImplementation(async function (this: PostgresMessages, ...given) {

@@ -67,9 +67,9 @@ test.each([
 test('a save in the callback of an earlier one does not overtake the save between them', async () => {
   const [troupe] = await twoPrograms()
   const store = sessionStore(troupe)
-  const read = promisify(store.get)
+  const read = promisify(store.get.bind(store))
   const save = (user: string, done = (): void => {}) => store.compareAndSet?.('id', 'id', { user } as never, done)
-  await promisify(store.set)('id', {} as never)
+  await promisify(store.set.bind(store))('id', {} as never)
   await read('id')
   await new Promise<void>((resolve) => {
     save('first', () => save('third', resolve))
