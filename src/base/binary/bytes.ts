@@ -385,3 +385,8 @@ export class BufferView {
     return new ByteReader(this.#bytes, byteOffset, byteOffset + length)
   }
 }
+
+/** Returns the shared writer if `length` bytes fit into it, and else a new one. So the shared writer never grows. */
+export function writerFor(length: number, shared: ByteWriter): ByteWriter {
+  return length <= shared.bytes.length ? shared : new ByteWriter(length)
+}

@@ -3,7 +3,7 @@
  * whatever shard, were true at the same time (decision 126).
  */
 
-import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, writerFor } from '../../../base/binary/bytes.ts'
 import { STATUS } from '../command/command.ts'
 
 /** No status of a machine has this number. */
@@ -15,8 +15,7 @@ const SHORT = new ByteWriter(1024)
 /** A refusal stays as it is. The result is valid until the next call. */
 export function withMoment(moment: number, answer: Uint8Array): Uint8Array {
   if (answer[0] !== STATUS.ok && answer[0] !== STATUS.absent && answer[0] !== STATUS.expiring) return answer
-  const length = MARK_BYTES + answer.length
-  const writer = length <= SHORT.bytes.length ? SHORT : new ByteWriter(length)
+  const writer = writerFor(MARK_BYTES + answer.length, SHORT)
   writer.u8(MARKED)
   writer.u53(moment)
   writer.raw(answer)

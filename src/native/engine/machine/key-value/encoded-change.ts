@@ -1,6 +1,6 @@
 /** Reads and makes changes in the form in which a `set` has them: a key, and then its whole value. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, writerFor } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import { isLost } from '../../../../base/value/lost-value.ts'
 import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
@@ -16,8 +16,7 @@ export function textOf({ bytes, start }: Span): string {
 
 /** Encodes a change with the key of the command and another value. It is valid until the next call. */
 export function changeOf({ bytes, start }: Span, key: Key, value: Uint8Array): Span {
-  const length = key.end - start + 4 + value.length
-  const change = length <= SHORT.bytes.length ? SHORT : new ByteWriter(length)
+  const change = writerFor(key.end - start + 4 + value.length, SHORT)
   change.rawSpan({ bytes, start, end: key.end })
   change.blob(value)
   return spanOf(change.lend())

@@ -1,6 +1,6 @@
 /** The state machine of a shard: executes each command of its log once, on the table that the command is for. */
 
-import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES, writerFor } from '../../../../base/binary/bytes.ts'
 import { crc32 } from '../../../../base/binary/crc.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import { BatchReader, type LeaderMicros } from '../../../format/command/batch.ts'
@@ -613,8 +613,7 @@ export class Shard implements Machine {
   }
 
   #encodeReply(): Uint8Array {
-    const length = ANSWER_HEAD_BYTES + (this.#outcome.extra?.length ?? 0)
-    const reply = length <= SHORT_REPLY_BYTES ? this.#reply : new ByteWriter(length)
+    const reply = writerFor(ANSWER_HEAD_BYTES + (this.#outcome.extra?.length ?? 0), this.#reply)
     writeOutcome(reply, this.#outcome)
     return reply.lend()
   }
