@@ -9,11 +9,11 @@ export type Side = (stage: Stage, n: number) => Turn | Promise<Turn>
 export interface Row {
   /** The interface, the feature and the call, with dots between them. */
   readonly name: string
-  /** What a turn counts. */
+  /** The unit of work, such as `job` or `key`. The table shows the cost of one unit. */
   readonly unit: string
   /** The smaller size, and what it counts. The larger size is ten times as much. */
   readonly size: readonly [n: number, what: string]
-  /** What the plain program is. */
+  /** The name of the baseline in the table, such as `Redis: MGET`. */
   readonly beside: string
   readonly ours: Side
   readonly plain: Side

@@ -196,7 +196,7 @@ export type Effect =
       readonly key: string
       readonly payload: Uint8Array
       readonly headers: Readonly<Record<string, string>>
-      /** Whether the record only needs to follow those of its key that commits in the same shard have published. */
+      /** If true, the engine keeps the order of the record's key only among the commits of one shard. */
       readonly isLoose?: boolean
     }
   | { readonly type: 'result'; readonly value: Uint8Array; readonly keep: Millis }

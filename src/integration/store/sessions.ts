@@ -22,9 +22,9 @@ interface WithCookie {
   readonly cookie?: { readonly expires?: Date | string | null | undefined }
 }
 
-/** What a request expects of the stored session that it replaces. */
+/** A request replaces a stored session only under these conditions. */
 interface Expected<Session> {
-  /** The revision of a stored session that was the right one. While the key has it, a save needs no read. */
+  /** The request has read its session at this revision. A save needs no read while the key is unchanged. */
   readonly revision: Revision | undefined
   readonly isSame?: (stored: Session) => boolean
 }

@@ -1,6 +1,6 @@
 /**
  * Implements `getMany`, `setMany` and `deleteMany` for maps of every kind. Drivers send the calls of one turn together,
- * so they need no operations for these three.
+ * so a driver needs no batch operations. `getMany` uses `getAllAs` instead where it can.
  */
 
 import { badArgument, checkIterable } from '../../../base/argument.ts'

@@ -85,7 +85,7 @@ export type Command =
       readonly source?: number | undefined
       readonly sentAt?: WallMillis
       readonly value: Uint8Array
-      /** Whether it may reach the parent before its message is delivered. It is small, and follows from no other message. */
+      /** If true, a worker may deliver this outcome early, in a batch. It is small, and depends on no other message. */
       readonly mayJoin?: boolean
     }
   | { readonly type: 'permit'; readonly ticket: Ticket }
