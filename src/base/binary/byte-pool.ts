@@ -1,8 +1,8 @@
 /** A byte pool cuts short-lived buffers from larger ones, because allocating a buffer costs more than filling it. */
 
+import { HEAP_BYTES } from './bytes.ts'
+
 const CHUNK_BYTES = 16_384
-/** V8 keeps a buffer of up to this length in its heap, where allocating is cheap. */
-const HEAP_BYTES = 64
 /** A longer buffer would waste much of a chunk. */
 const MOST_BYTES = CHUNK_BYTES / 4
 

@@ -17,6 +17,8 @@ const HIGH = 2 ** 32
 const SHORT_TEXT = 32
 /** Up to this length, a loop over the bytes is faster than `set`. */
 const SHORT_BYTES = 16
+/** V8 keeps a buffer of up to this length in its heap, until something makes a view of it. Others cost ten times more. */
+export const HEAP_BYTES = 64
 
 export function malformed(what: string): TroupeError {
   return new TroupeError('DATA_DAMAGED', `malformed bytes: ${what}`)
@@ -46,20 +48,28 @@ export function unlessMalformed<Result>(read: () => Result): Result | undefined 
   }
 }
 
+/** Most writers stay short, so a writer begins in V8's heap, and makes no view unless it is asked for one. */
 export class ByteWriter {
-  bytes: Uint8Array
+  bytes: Uint8Array = NO_BYTES
   length = 0
-  #view: DataView
+  /** The size of the first buffer, or of the first one outside the heap. */
+  #capacity: number
+  #view: DataView | undefined
   /** The last result of `lend`. Most replies have equal lengths, and a new view costs more than writing one. */
   #lent: Uint8Array = NO_BYTES
 
   constructor(capacity = 256) {
-    this.bytes = new Uint8Array(capacity)
-    this.#view = new DataView(this.bytes.buffer)
+    this.#capacity = capacity
+  }
+
+  /** How many bytes fit, before the writer needs a larger buffer than it was asked for. */
+  get capacity(): number {
+    return Math.max(this.#capacity, this.bytes.length)
   }
 
   /** A view of `bytes`, which is valid until the next write. */
   get view(): DataView {
+    this.#view ??= viewOf(this.bytes)
     return this.#view
   }
 
@@ -70,26 +80,29 @@ export class ByteWriter {
 
   u16(value: number): void {
     if (this.length + 2 > this.bytes.length) this.#grow(2)
-    this.#view.setUint16(this.length, value, true)
-    this.length += 2
+    this.bytes[this.length++] = value
+    this.bytes[this.length++] = value >>> 8
   }
 
   u32(value: number): void {
     if (this.length + 4 > this.bytes.length) this.#grow(4)
-    this.#view.setUint32(this.length, value, true)
+    this.patchU32(this.length, value)
     this.length += 4
   }
 
   /** Writes a non-negative safe integer in eight bytes. */
   u53(value: number): void {
     if (this.length + 8 > this.bytes.length) this.#grow(8)
-    putU53(this.#view, this.length, value)
+    this.patchU32(this.length, value >>> 0)
+    this.patchU32(this.length + 4, Math.floor(value / HIGH))
     this.length += 8
   }
 
   f64(value: number): void {
     if (this.length + 8 > this.bytes.length) this.#grow(8)
-    this.#view.setFloat64(this.length, value, true)
+    DOUBLE.setFloat64(0, value, true)
+    this.patchU32(this.length, DOUBLE.getInt32(0, true))
+    this.patchU32(this.length + 4, DOUBLE.getInt32(4, true))
     this.length += 8
   }
 
@@ -132,17 +145,21 @@ export class ByteWriter {
   text(text: string): void {
     const start = this.length
     this.u32(0)
-    const most = text.length * 3
-    if (this.length + most > this.bytes.length) this.#grow(most)
     if (text.length > SHORT_TEXT || !this.#ascii(text)) {
+      const most = text.length * 3
+      if (this.length + most > this.bytes.length) this.#grow(most)
       this.length = start + 4 + ENCODER.encodeInto(text, this.bytes.subarray(start + 4)).written
     }
-    this.#view.setUint32(start, this.length - start - 4, true)
+    this.patchU32(start, this.length - start - 4)
   }
 
   /** Overwrites a 32-bit number written earlier, such as a length that was not known yet. */
   patchU32(at: number, value: number): void {
-    this.#view.setUint32(at, value, true)
+    const { bytes } = this
+    bytes[at] = value
+    bytes[at + 1] = value >>> 8
+    bytes[at + 2] = value >>> 16
+    bytes[at + 3] = value >>> 24
   }
 
   /** Returns a copy of all written bytes. The writer is empty afterwards and keeps its buffer. */
@@ -159,17 +176,19 @@ export class ByteWriter {
     return this.#lent
   }
 
-  /** Returns the written bytes without copying. The writer is empty afterwards and starts a new buffer. */
+  /** Returns the written bytes, and copies only a few. The writer is empty afterwards and starts a new buffer. */
   take(capacity = 256): Uint8Array {
-    const taken = this.bytes.subarray(0, this.length)
-    this.#use(new Uint8Array(capacity))
+    const taken = this.bytes.length <= HEAP_BYTES ? this.copy() : this.bytes.subarray(0, this.length)
+    this.#use(NO_BYTES)
+    this.#capacity = capacity
     this.length = 0
     return taken
   }
 
   #ascii(text: string): boolean {
-    const { bytes, length: at } = this
     const { length } = text
+    if (this.length + length > this.bytes.length) this.#grow(length)
+    const { bytes, length: at } = this
     for (let index = 0; index < length; index++) {
       const code = text.charCodeAt(index)
       if (code > 127) return false
@@ -180,14 +199,16 @@ export class ByteWriter {
   }
 
   #grow(more: number): void {
-    const grown = new Uint8Array(Math.max(this.bytes.length * 2, this.length + more))
-    grown.set(this.bytes.subarray(0, this.length))
+    const needed = this.length + more
+    const size = Math.max(this.#capacity, this.bytes.length * 2, needed)
+    const grown = new Uint8Array(needed <= HEAP_BYTES ? Math.min(size, HEAP_BYTES) : size)
+    if (this.length > 0) grown.set(this.bytes.length <= HEAP_BYTES ? this.bytes : this.bytes.subarray(0, this.length))
     this.#use(grown)
   }
 
   #use(bytes: Uint8Array): void {
     this.bytes = bytes
-    this.#view = new DataView(bytes.buffer)
+    this.#view = undefined
     this.#lent = NO_BYTES
   }
 }
@@ -388,5 +409,5 @@ export class BufferView {
 
 /** Returns the shared writer if `length` bytes fit into it, and else a new one. So the shared writer never grows. */
 export function writerFor(length: number, shared: ByteWriter): ByteWriter {
-  return length <= shared.bytes.length ? shared : new ByteWriter(length)
+  return length <= shared.capacity ? shared : new ByteWriter(length)
 }

@@ -4,6 +4,7 @@
  */
 
 import type { BytePool } from '../binary/byte-pool.ts'
+import { HEAP_BYTES } from '../binary/bytes.ts'
 import type { LossCheck } from './loss-check.ts'
 
 const MOST_BYTES = 512
@@ -13,8 +14,6 @@ const MOST_PARTS = 32
 const MOST_CHARACTERS = 31
 /** V8 keeps a longer text that was joined from characters as a tree of them, which takes many times the memory. */
 const MOST_JOINED = 12
-/** V8 keeps a buffer of up to this length in its heap, and copies it faster than it creates a view. */
-const HEAP_BYTES = 64
 /** Numbers from this one on take two bytes, because msgpackr uses the single bytes as the ids of records. */
 const FIRST_RECORD = 0x40
 /**
@@ -22,6 +21,8 @@ const FIRST_RECORD = 0x40
  * A later object with the same keys has only the id and the values.
  */
 const RECORD = [0xd4, 0x72] as const
+/** The two bytes that follow the first byte of `RECORD` in the place of `undefined`. */
+const UNDEFINED = 0
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
 /** Turns eight bytes into a number. It holds nothing between two calls. */
@@ -100,7 +101,11 @@ export class ShortEncoder {
       this.#arrayHead(keys.length)
       for (const key of keys) if (this.#length >= MOST_BYTES || !isOrdinaryKey(key) || !this.#text(key)) return false
     }
-    for (const key of keys) if (!this.#item(value[key])) return false
+    for (const key of keys) {
+      const field = value[key]
+      if (field === undefined && this.#length < MOST_BYTES) this.#integer(RECORD[0], 2, UNDEFINED)
+      else if (!this.#item(field)) return false
+    }
     return true
   }
 
@@ -233,6 +238,7 @@ export class ShortDecoder {
   }
 
   #record(bytes: Uint8Array): unknown {
+    if (bytes[this.#at] === UNDEFINED) return this.#integer(bytes, 2) === UNDEFINED ? undefined : NOT_SHORT
     const id = this.#defined
     if (bytes[this.#at++] !== RECORD[1] || bytes[this.#at++] !== FIRST_RECORD + id || id === MOST_PARTS)
       return NOT_SHORT

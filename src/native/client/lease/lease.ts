@@ -218,9 +218,14 @@ export class NativeLeases implements Locks, Elections, Leases {
       const call = { signal: end.signal, timeout: Number.POSITIVE_INFINITY }
       const news = { map: GRANT_MAP, key: `${lease.id}` }
       // The leader ends the lease of a waiting client that has no watch open, and cannot tell it. So ask again.
-      const onResumed = (): void =>
-        void this.#claim(asked, call).catch((error: unknown) => isTroupeError(error, 'FENCED') && lease.ended())
-      for await (const _ of this.#changes(asked.lock, news, call, onResumed)) {
+      let wasLost = false
+      const onResumed = (): void => {
+        wasLost = true
+        this.#claim(asked, call).catch((error: unknown) => isTroupeError(error, 'FENCED') && lease.ended())
+      }
+      for await (const grant of this.#changes(asked.lock, news, call, onResumed)) {
+        // The revision of a grant is its token. The last claim found the lease, and the watch has kept it since.
+        if (grant !== undefined && !wasLost) return grant.revision
         const token = await this.#claim(asked, callOf(call, timeLeft(deadline, clock.now())))
         if (token !== undefined) return token
       }

@@ -305,7 +305,7 @@ testRuns('short values have the same bytes as msgpackr gives them, and are decod
   const lengths = fc.constantFrom(10, 11, 15, 16, 31, 32, 85, 86, 127, 128, 255, 256, 700)
   const item = fc.oneof(
     fc.integer({ min: -70, max: 70 }),
-    fc.constantFrom(...edges, 1.5, 1.7e12, Number.NaN, Number.NEGATIVE_INFINITY, null, true, false),
+    fc.constantFrom(...edges, 1.5, 1.7e12, Number.NaN, Number.NEGATIVE_INFINITY, null, undefined, true, false),
     fc.string({ maxLength: 40 }),
     fc.tuple(fc.constantFrom('a', 'ä', '日', '🎉'), lengths).map(([letter, length]) => letter.repeat(length)),
   )
@@ -334,7 +334,7 @@ testRuns('short values have the same bytes as msgpackr gives them, and are decod
 })
 
 test('a short value with nested parts needs no msgpackr, and one with a shared part does', () => {
-  const value = { user: 'änn', roles: [{ id: -1 }, { id: 1.5 }], seen: 1.7e12, text: 'x'.repeat(300) }
+  const value = { user: 'änn', roles: [{ id: -1 }, { id: 1.5 }], seen: 1.7e12, left: undefined, text: 'x'.repeat(300) }
   const bytes = new ShortEncoder().encode(value, 1, undefined) ?? new Uint8Array(0)
   expect(new ShortDecoder().decode(bytes)).toStrictEqual(value)
   expect(new ShortEncoder().encode([value, value], 1, undefined)).toBeUndefined()
