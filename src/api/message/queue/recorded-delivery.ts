@@ -21,7 +21,7 @@ export type StoredEntry = Pick<FinishedMessage, 'id' | 'key' | 'state' | 'isTrun
 type Published = Extract<Effect, { type: 'publish' }>
 
 export interface Recording extends HistoryTopics {
-  readonly parts: Pick<MessageParts, 'codec' | 'clock' | 'driver'>
+  readonly parts: Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'pool'>
   readonly consumer: string
 }
 
@@ -157,7 +157,8 @@ class Recorder {
   }
 
   #record(topic: NamedTopic, value: object): Published {
-    const payload = this.#recording.parts.codec.encode(value)
+    const { codec, pool } = this.#recording.parts
+    const payload = codec.encode(value, undefined, pool)
     return { type: 'publish', topic, key: this.#delivered.id, payload, headers: NO_HEADERS }
   }
 

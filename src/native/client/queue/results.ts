@@ -9,7 +9,7 @@ import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import { orAborted } from '../../../call/pause.ts'
 import type { CallOptions, Change, InspectedMessage } from '../../../contract/contract.ts'
 import { deadLetter } from '../../../contract/errors.ts'
-import { RESULT_MAP, resultKey } from '../../format/command/queue.ts'
+import { numberOfResult, RESULT_MAP, resultKey } from '../../format/command/queue.ts'
 import type { Router } from '../route/router.ts'
 import { watch } from '../stream/watch.ts'
 
@@ -18,6 +18,8 @@ import { watch } from '../stream/watch.ts'
  * event for a watch.
  */
 const LOOK_MS: Millis = 1000
+/** How long a caller waits for an event before its first look, if the message is probably not done yet. */
+const FIRST_LOOK_MS: Millis = 50
 
 export interface Awaited {
   readonly queue: string
@@ -40,9 +42,12 @@ export class ResultWaits {
     const { queue, shard, number, id } = awaited
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     const name = `${shard} ${queue}`
-    const results = this.#watches.getOrInsertComputed(name, () => new ResultWatch(this.#router, { queue, shard }))
+    const begin = (): ResultWatch => new ResultWatch(this.#router, { queue, shard }, () => this.#watches.delete(name))
+    const results = this.#watches.getOrInsertComputed(name, begin)
     const waiter = results.join(resultKey(queue, number))
     try {
+      if (results.isAhead(number)) await this.#woken(waiter, Math.min(clock.now() + FIRST_LOOK_MS, (clock.now() + deadline) / 2), options.signal)
+      if (waiter.result !== undefined) return waiter.result
       // After a blocked event loop, news that came in time leads to one more look.
       do {
         waiter.isWoken = false
@@ -53,6 +58,7 @@ export class ResultWaits {
           looked.then(resolve, reject)
         })
         if (waiter.result !== undefined) return waiter.result
+        if (found === undefined || found.state === 'done' || found.state === 'dead') results.missed()
         if (found === undefined || found.state === 'done') return found?.result
         if (found.state === 'dead') throw deadLetter(queue, found)
         if (now >= deadline) break
@@ -64,7 +70,7 @@ export class ResultWaits {
         `message ${id} of '${queue}' was not done when the timeout passed: ask for its result again`,
       )
     } finally {
-      if (results.leave(waiter)) this.#watches.delete(name)
+      results.leave(waiter)
     }
   }
 
@@ -90,15 +96,20 @@ interface Waiter {
   brought?: () => void
 }
 
+/** Stays until a regular look finds no waiter, so that a caller who asks again and again needs only one. */
 class ResultWatch {
   readonly #router: Router
   readonly #changes: AsyncIterable<Change>
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #end = new AbortController()
+  readonly #onEnd: () => void
+  /** The number of the newest message whose result the watch has brought, since a look last found a message ended. */
+  #newest: number | undefined
   #look: Timer | undefined
   #isFollowing = false
 
-  constructor(router: Router, { queue, shard }: { readonly queue: string; readonly shard: number }) {
+  constructor(router: Router, { queue, shard }: Pick<Awaited, 'queue' | 'shard'>, onEnd: () => void) {
+    this.#onEnd = onEnd
     this.#router = router
     const range = { map: RESULT_MAP, from: `${queue}\0`, until: `${queue}\x01`, shard }
     this.#changes = watch(router, range, { signal: this.#end.signal })
@@ -113,14 +124,28 @@ class ResultWatch {
     return waiter
   }
 
-  /** Removes a waiter. Returns whether it was the last one. */
-  leave(waiter: Waiter): boolean {
+  /** Whether a message was sent after all whose results have come. Then its own result is probably still to come. */
+  isAhead(number: number): boolean {
+    return this.#newest !== undefined && number > this.#newest
+  }
+
+  /** Notes that a message had ended without an event for its waiter. The next ones may have done so too. */
+  missed(): void {
+    this.#newest = undefined
+  }
+
+  leave(waiter: Waiter): void {
     const waiters = this.#waiters.get(waiter.key)
     waiters?.delete(waiter)
     if (waiters?.size === 0) this.#waiters.delete(waiter.key)
-    if (this.#waiters.size > 0) return false
+    if (!this.#isFollowing) this.#endIfIdle()
+  }
+
+  #endIfIdle(): boolean {
+    if (this.#waiters.size > 0 || this.#end.signal.aborted) return false
     this.#end.abort()
     this.#look?.cancel()
+    this.#onEnd()
     return true
   }
 
@@ -132,18 +157,23 @@ class ResultWatch {
     if (this.#isFollowing) return
     this.#isFollowing = true
     try {
-      for await (const change of this.#changes)
+      for await (const change of this.#changes) {
+        this.#newest = Math.max(this.#newest ?? 0, numberOfResult(change.key))
         this.#wake(this.#waiters.get(change.key), change.type === 'set' ? change.value : undefined)
+      }
     } catch {
       // If the driver has closed, the waiters get the error when they read their results.
       this.#wakeAll()
     }
     this.#isFollowing = false
+    this.missed()
+    this.#endIfIdle()
   }
 
   #lookLater(): void {
     const { clock, scheduler } = this.#router
     this.#look = scheduler.at(clock.now() + LOOK_MS, () => {
+      if (this.#endIfIdle()) return
       void this.#follow()
       this.#wakeAll()
       this.#lookLater()

@@ -161,6 +161,10 @@ export function resultKey(queue: string, id: number): string {
   return `${queue}\0${id}`
 }
 
+export function numberOfResult(key: string): number {
+  return Number(key.slice(key.lastIndexOf('\0') + 1))
+}
+
 /** The reasons why a message became a dead letter, in the order of their codes. */
 export const DEATHS = ['attempts', 'rejected', 'expired', 'overflow', 'validation'] as const
 

@@ -14,7 +14,7 @@ export interface Result {
   /** The documents that `--json` prints for a list, one in each line. */
   readonly jsonLines?: readonly unknown[]
   /** The output for people. A function saves the work if nobody reads it. */
-  readonly text?: Lines | (() => Lines | Promise<Lines>)
+  readonly text?: Lines | (() => Iterable<string> | Promise<Lines>)
   /** A remark for people, which follows the text on standard error. */
   readonly note?: string | undefined
   /** Whether the result goes to standard error, because it is no part of the command's output. */
@@ -46,10 +46,15 @@ export async function printResult(
   const { text = [], note, isAside } = result
   const documents = result.json === undefined ? result.jsonLines : [result.json]
   const isJson = documents !== undefined && line.has('json')
-  const given = isJson ? documents.map(json) : typeof text === 'function' ? await text() : text
-  const lines = typeof given === 'string' ? [given] : given
-  if (isAside === true) for (const each of lines) printer.printError(each)
-  else if (lines.length > 0) await printer.print(lines)
+  const given = isJson ? documents.values().map(json) : typeof text === 'function' ? await text() : text
+  const lines: string[] = []
+  try {
+    for (const each of typeof given === 'string' ? [given] : given) lines.push(each)
+  } finally {
+    // The lines before an unreadable value still count.
+    if (isAside === true) for (const each of lines) printer.printError(each)
+    else if (lines.length > 0) await printer.print(lines)
+  }
   if (note !== undefined && !isJson) printer.printError(note)
 }
 

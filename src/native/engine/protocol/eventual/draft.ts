@@ -14,6 +14,7 @@ import {
 } from '../../../../contract/model/eventual/item.ts'
 import type { EventualStep, Write } from '../../../../contract/model/eventual/step.ts'
 import { isNewer, newestOf } from './entries.ts'
+import { END, type ItemIndex } from './item-index.ts'
 
 /** The most values of a key that can stand beside each other because their writers had not read the key. */
 const SIBLINGS_LIMIT = 32
@@ -36,6 +37,7 @@ export interface Origin {
 export interface Present {
   readonly items: readonly EventualItem[]
   readonly bytes: number
+  readonly index?: ItemIndex | undefined
 }
 
 /** The changes that one write makes to its key. */
@@ -78,7 +80,7 @@ class WriteDraft {
     this.#bytes = before.bytes
     this.#origin = origin
     this.#places = new PlaceIndex(steps.map((step) => ('path' in step ? step.path : '')))
-    this.#places.addAll(before.items)
+    this.#places.addAll(before)
   }
 
   /**
@@ -349,8 +351,6 @@ function typeOfValue(items: readonly EventualItem[]): Type | undefined {
 
 /** Up to this number of paths, comparing an item's path with each of them is faster than looking up its parts. */
 const FEW = 8
-/** Ends each name in a path. */
-const END = '\0'
 
 /** Finds the items of a key by their path, for the paths that a write changes. */
 class PlaceIndex {
@@ -375,9 +375,11 @@ class PlaceIndex {
     this.#visit(item, addTo)
   }
 
-  addAll(items: readonly EventualItem[]): void {
-    if (this.#places.size > FEW) for (const item of items) this.add(item)
-    else for (const [place, found] of this.#places) addBelow(place, items, found)
+  addAll({ items, index }: Present): void {
+    if (index === undefined || this.#places.size > FEW) for (const item of items) this.add(item)
+    else
+      for (const [place, found] of this.#places)
+        for (const item of index.near(items, place)) if (item.path.startsWith(place)) found.add(item)
   }
 
   delete(item: EventualItem): void {
@@ -395,17 +397,6 @@ class PlaceIndex {
       const items = this.#places.get(path.slice(0, end))
       if (items !== undefined) visit(items, item)
     }
-  }
-}
-
-/** Paths in one set begin alike, so this first compares the last character of the place's last name. */
-function addBelow(place: string, items: readonly EventualItem[], found: Set<EventualItem>): void {
-  const at = place.length - END.length - 1
-  const last = place.charCodeAt(at)
-  for (const item of items) {
-    const { path } = item
-    if (path.length >= place.length && (at < 0 || path.charCodeAt(at) === last) && path.startsWith(place))
-      found.add(item)
   }
 }
 

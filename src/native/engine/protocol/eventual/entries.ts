@@ -19,6 +19,7 @@ import {
 import type { KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import { Digests, rangeOfName } from './digests.ts'
+import { ItemIndex } from './item-index.ts'
 import { KeyRecords } from './key-records.ts'
 import { emptyName, type Name } from './name.ts'
 import { isPlainKind, type PlainChange, PlainItem } from './plain-change.ts'
@@ -52,6 +53,8 @@ export function readChange(reader: ByteReader): Change {
 
 /** How many keys `writeAll` omits before it yields. That takes about a millisecond. */
 const OMITTED_AT_ONCE = 16_384
+/** Up to this number of items, a search needs no index. */
+const FEW_ITEMS = 64
 
 /** The state of a key. Its values may be views, which are valid until the next change of the replica. */
 export interface Entry {
@@ -61,6 +64,8 @@ export interface Entry {
   /** The items that are no members. Members neither compete nor set deadlines, so most checks can skip a large set. */
   nonMembers: readonly EventualItem[]
   bytes: number
+  /** Only a key with many items has an index. */
+  index?: ItemIndex | undefined
 }
 
 export class Entries {
@@ -171,7 +176,7 @@ export class Entries {
   merge({ map, key, added, removed }: Change, learn: (item: Dot) => boolean): Entry | undefined {
     const name = this.#nameOf(map, key)
     const [record, range] = [this.#records.find(name), rangeOfName(name)]
-    const entry = record === NONE ? { map, key, items: [], nonMembers: [], bytes: 0 } : this.#entryOf(record)
+    const entry: Entry = record === NONE ? { map, key, items: [], nonMembers: [], bytes: 0 } : this.#entryOf(record)
     const bytes = this.#objects.has(record) ? entry.bytes : 0
     if (record !== NONE && bytes === 0) entry.items = entry.items.map(copied)
     let isChanged = false
@@ -186,6 +191,7 @@ export class Entries {
     for (const item of added) {
       if (learn(item)) {
         entry.items.push(copied(item))
+        entry.index?.pushed(item)
         count(item, 1)
         continue
       }
@@ -197,7 +203,8 @@ export class Entries {
       count(present, -1)
       count(joined, 1)
     }
-    if (removed.length > 0) entry.items = without(entry.items, removed, (item) => count(item, -1))
+    if (removed.length > 0) remove(entry, removed, (item) => count(item, -1))
+    if (entry.items.length > FEW_ITEMS) entry.index ??= new ItemIndex()
     if (!isChanged) return undefined
     if (!hasOnlyMembersChanged) entry.nonMembers = entry.items.filter(({ kind }) => kind !== KIND.member)
     this.observer?.changed(name)
@@ -266,16 +273,21 @@ export class Entries {
   }
 }
 
-/** Returns the items that have none of these dots, and reports the others. */
-function without(items: EventualItem[], dots: readonly Dot[], report: (item: EventualItem) => void): EventualItem[] {
+/** Removes and reports the items that have these dots. */
+function remove(entry: Entry, dots: readonly Dot[], report: (item: EventualItem) => void): void {
+  const { items, index } = entry
   const [only] = dots
   if (only !== undefined && dots.length === 1) {
-    const at = finderOf(items, 1)(only)
-    if (at >= 0) report(required(items[at], 'an item'))
-    return at < 0 ? items : items.toSpliced(at, 1)
+    const at = index?.find(items, only) ?? finderOf(items, 1)(only)
+    if (at < 0) return
+    report(required(items[at], 'an item'))
+    entry.items = items.toSpliced(at, 1)
+    index?.removed(at)
+    return
   }
+  entry.index = undefined
   const find = finderOf(dots, items.length)
-  return items.filter((item) => {
+  entry.items = items.filter((item) => {
     const stays = find(item) < 0
     if (!stays) report(item)
     return stays

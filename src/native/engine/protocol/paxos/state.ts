@@ -66,7 +66,8 @@ export function decodeState(bytes: Uint8Array): RegisterState {
   const isPresent = reader.u8() === 1
   const revision = reader.u53()
   const dropped = reader.u53()
-  const marks = Array.from({ length: reader.u8() }, () => readBallot(reader))
+  const marks: Ballot[] = []
+  for (let left = reader.u8(); left > 0; left--) marks.push(readBallot(reader))
   return { revision, value: isPresent ? reader.raw(reader.remaining) : undefined, marks, dropped }
 }
 

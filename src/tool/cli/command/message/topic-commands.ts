@@ -174,8 +174,8 @@ async function* tailTopics(client: Client, line: CommandLine, terminal: Terminal
   try {
     for await (const batch of batches) {
       const printed = Math.min(left, batch.records.length)
-      for (const record of batch.records.slice(0, printed))
-        yield { json: record, text: () => recordText(record, isPattern) }
+      const records = batch.records.slice(0, printed)
+      yield { jsonLines: records, text: () => records.values().map((record) => recordText(record, isPattern)) }
       // Commit the batch only if all its records were printed: without a commit, the others are delivered again.
       if (printed === batch.records.length) await batch.commit().catch(throwUnlessFenced)
       left -= printed
