@@ -24,6 +24,11 @@ export async function inSteps<Result>(task: (step: Step) => Promise<Result>): Pr
   }
 }
 
+/** Awaits writes that are all under way, as the steps of one call. It counts them only after a failure. */
+export function allSteps<Result>(writes: readonly Promise<Result>[]): Promise<Result[]> {
+  return Promise.all(writes).catch(() => inSteps((step) => allEnded(writes.map(step))))
+}
+
 /** Like `Promise.all`, but rejects only once all promises have ended. */
 export async function allEnded<Result>(promises: readonly Promise<Result>[]): Promise<Result[]> {
   try {

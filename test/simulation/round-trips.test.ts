@@ -95,6 +95,19 @@ describe.each(SIDES)('on the %s', (side) => {
 
   row('`withLock`', { leader: 2, follower: 4 }, (id) => troupe().withLock(id, () => {}))
 
+  test('a lock passes to the next in line with the write that releases it', async () => {
+    const first = await scene.settled(troupe().lock(`line-${side}`))
+    const granted = troupe()
+      .lock(`line-${side}`)
+      .then((lock) => ({ lock, at: scene.now }))
+    await scene.pass(2000)
+    const releasedAt = await scene.settled(first.release().then(() => scene.now))
+    const { lock, at } = await scene.settled(granted)
+    expect(at - releasedAt).toBeLessThan(ROUND_TRIP_MS / 2)
+    expect(await scene.settled(troupe().verify(lock))).toBe(true)
+    await scene.settled(lock.release())
+  })
+
   row('a message to its handler', { leader: 1, follower: 2 }, () => {
     const arrival = new Promise<void>((resolve) => {
       handled = resolve

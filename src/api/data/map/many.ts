@@ -7,7 +7,7 @@ import { badArgument, checkIterable } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { MANY_KEYS_LIMIT } from '../../../base/limit.ts'
 import { checkTotal } from '../../../base/value/value-size.ts'
-import { allEnded, inSteps } from '../../../call/steps.ts'
+import { allSteps } from '../../../call/steps.ts'
 import { checkKeyOf } from '../key.ts'
 import { bytesOf } from '../schema.ts'
 
@@ -41,9 +41,7 @@ export function setMany<Input, Result>(
   // With an asynchronous schema, each key takes its place in line now, and waits until all values have passed.
   const isLate = values.some((value) => value instanceof Promise)
   const passed = isLate ? Promise.all(values.map((value) => Promise.resolve(value))).then(checkLate) : undefined
-  return inSteps((step) =>
-    allEnded(encoded.map(({ key, value }) => step(write(key, passed?.then(() => value) ?? value)))),
-  )
+  return allSteps(encoded.map(({ key, value }) => write(key, passed?.then(() => value) ?? value)))
 }
 
 /** Resolves with the number of keys that were present. */
@@ -53,7 +51,7 @@ export async function deleteMany(
   remove: (key: string) => Promise<{ readonly existed: boolean }>,
 ): Promise<number> {
   const all = keysOf(map, keys)
-  const deleted = await inSteps((step) => allEnded(all.map((key) => step(remove(key)))))
+  const deleted = await allSteps(all.map((key) => remove(key)))
   return deleted.filter(({ existed }) => existed).length
 }
 
