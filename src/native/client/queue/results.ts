@@ -46,7 +46,8 @@ export class ResultWaits {
     const results = this.#watches.getOrInsertComputed(name, begin)
     const waiter = results.join(resultKey(queue, number))
     try {
-      if (results.isAhead(number)) await this.#woken(waiter, Math.min(clock.now() + FIRST_LOOK_MS, (clock.now() + deadline) / 2), options.signal)
+      if (results.isAhead(number))
+        await this.#woken(waiter, Math.min(clock.now() + FIRST_LOOK_MS, (clock.now() + deadline) / 2), options.signal)
       if (waiter.result !== undefined) return waiter.result
       // After a blocked event loop, news that came in time leads to one more look.
       do {

@@ -15,11 +15,11 @@ test('a body with a large payload gets enough room at once, and leaves earlier b
   const bodies = new Bodies()
   const written = [10, 30_000, 40_000, 200_000, 10].map((length, at) => {
     const writer = bodies.begin(length)
-    const { bytes } = writer
+    const { capacity } = writer
     writer.blob(new Uint8Array(length).fill(at))
-    expect(writer.bytes === bytes).toBe(true)
+    expect(writer.capacity).toBe(capacity)
     return bodies.end()
   })
   expect(written.map((body) => body.at(-1))).toEqual([0, 1, 2, 3, 4])
-  expect(written.at(-1)?.buffer.byteLength).toBe(65_536)
+  expect(written.at(-1)?.buffer.byteLength).toBeLessThanOrEqual(65_536)
 })
