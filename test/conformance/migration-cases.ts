@@ -131,6 +131,19 @@ const MARKS: Cases = {
     )
   },
 
+  async 'a lock that is released in a frozen engine does not pass to the next in line'(world) {
+    const { program } = world
+    const hold = await program.locks.acquire('lock', LOCK)
+    const next = program.locks.acquire('lock', { ...LOCK, wait: true }).catch((error: unknown) => error)
+    await world.engine.sleep(300)
+    await world.mark('frozen')
+    const released = hold.release(CALL).catch(() => {})
+    await world.engine.sleep(300)
+    await world.mark('moved')
+    expect(await next).toMatchObject({ code: 'MIGRATED' })
+    await released
+  },
+
   async 'a freeze leaves each transaction with all of its keys and messages, or with none'(world) {
     const { program } = world
     const commit = (at: number): Promise<unknown> => {

@@ -224,8 +224,8 @@ export class NativeLeases implements Locks, Elections, Leases {
         this.#claim(asked, call).catch((error: unknown) => isTroupeError(error, 'FENCED') && lease.ended())
       }
       for await (const grant of this.#changes(asked.lock, news, call, onResumed)) {
-        // The revision of a grant is its token. The last claim found the lease, and the watch has kept it since.
-        if (grant !== undefined && !wasLost) return grant.revision
+        // See `FINAL_GRANT`. The last claim found the lease, and the watch has kept it since.
+        if (grant?.type === 'set' && !wasLost) return grant.revision
         const token = await this.#claim(asked, callOf(call, timeLeft(deadline, clock.now())))
         if (token !== undefined) return token
       }

@@ -60,6 +60,8 @@ export const LOCK_MAP = '~lock'
  * lease.
  */
 export const GRANT_MAP = '~grant'
+/** The value of a grant whose revision is the token. After one without a value, as in a migration, the lease asks again. */
+export const FINAL_GRANT: Uint8Array = Uint8Array.of(1)
 export const LEASE_MAP = '~lease'
 
 /**

@@ -29,6 +29,13 @@ test('fields arrive whole, whatever the capacity is and however often the writer
   )
 })
 
+test('a writer whose capacity is filled exactly has no further bytes', () => {
+  const writer = new ByteWriter(9)
+  writer.u8(1)
+  writer.u53(2)
+  expect([...writer.bytes]).toEqual([1, 2, 0, 0, 0, 0, 0, 0, 0])
+})
+
 test('a view of a short writer keeps its bytes after `take`', () => {
   const writer = new ByteWriter()
   writer.u8(1)

@@ -9,7 +9,15 @@ import type { MovedHold } from '../../../../contract/contract.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { BINDING_COMMAND, type Binding, readBinding } from '../../../format/command/binding.ts'
 import { expectEnd, expectQueryEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
-import { FORGOTTEN, GRANT_MAP, LEASE_COMMAND, LEASE_MAP, LEASE_QUERY, LOCK_MAP } from '../../../format/command/lease.ts'
+import {
+  FINAL_GRANT,
+  FORGOTTEN,
+  GRANT_MAP,
+  LEASE_COMMAND,
+  LEASE_MAP,
+  LEASE_QUERY,
+  LOCK_MAP,
+} from '../../../format/command/lease.ts'
 import { SINCE } from '../former/rules.ts'
 import type { LeaseView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
@@ -511,7 +519,8 @@ export class LeaseTable implements Table, LeaseView {
       this.#waiting--
       const number = this.#services.revise(time)
       lock.hold({ ...next, number })
-      this.#services.announce({ map: GRANT_MAP, key: String(next.lease), value: NO_BYTES })
+      const value = this.#services.isMigrating() ? NO_BYTES : FINAL_GRANT
+      this.#services.announce({ map: GRANT_MAP, key: String(next.lease), value })
     }
     return this.#tell(lock, time)
   }

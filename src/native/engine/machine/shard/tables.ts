@@ -75,6 +75,7 @@ export class Tables implements LeaderView {
       leaseEnded: (lease, time) =>
         this.topics.leaseEnded(lease, { time: dateOf(time, this.calendar), level: this.level }),
       hasLease: (lease) => this.leases.has(lease),
+      isMigrating: () => this.migration.engine !== undefined,
     }
     this.outbox = new OutboxTable(limits)
     this.queues = new QueueTable(services, pieces, limits, cold)

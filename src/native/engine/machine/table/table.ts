@@ -112,6 +112,8 @@ export interface ShardServices {
   /** Removes the members of consumer groups that depended on an ended lease. */
   leaseEnded(lease: number, time: LeaderMicros): void
   hasLease(lease: number): boolean
+  /** Whether a migration has marked the whole engine. */
+  isMigrating(): boolean
 }
 
 export interface Announcement {

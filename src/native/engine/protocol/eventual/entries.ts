@@ -55,6 +55,8 @@ export function readChange(reader: ByteReader): Change {
 const OMITTED_AT_ONCE = 16_384
 /** Up to this number of items, a search needs no index. */
 const FEW_ITEMS = 64
+/** Up to this number, items are removed one by one. */
+const FEW_DOTS = 8
 
 /** The state of a key. Its values may be views, which are valid until the next change of the replica. */
 export interface Entry {
@@ -276,22 +278,23 @@ export class Entries {
 /** Removes and reports the items that have these dots. */
 function remove(entry: Entry, dots: readonly Dot[], report: (item: EventualItem) => void): void {
   const { items, index } = entry
-  const [only] = dots
-  if (only !== undefined && dots.length === 1) {
-    const at = index?.find(items, only) ?? finderOf(items, 1)(only)
-    if (at < 0) return
-    report(required(items[at], 'an item'))
-    entry.items = items.toSpliced(at, 1)
-    index?.removed(at)
+  if (dots.length <= FEW_DOTS) {
+    for (const dot of dots) {
+      const at = index?.find(entry.items, dot) ?? finderOf(entry.items, 1)(dot)
+      if (at < 0) continue
+      report(required(entry.items[at], 'an item'))
+      entry.items = entry.items.toSpliced(at, 1)
+      index?.removed(at)
+    }
     return
   }
-  entry.index = undefined
   const find = finderOf(dots, items.length)
-  entry.items = items.filter((item) => {
-    const stays = find(item) < 0
-    if (!stays) report(item)
-    return stays
+  const stays = items.map((item) => find(item) < 0)
+  entry.items = items.filter((item, at) => {
+    if (stays[at] !== true) report(item)
+    return stays[at]
   })
+  index?.filter(stays)
 }
 
 /** Reads what follows the name in the record of a plain key. */

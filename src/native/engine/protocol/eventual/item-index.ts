@@ -12,6 +12,8 @@ import type { EventualItem } from '../../../../contract/model/eventual/item.ts'
 export const END = '\0'
 /** The column with the numbers of the dots. Column n has a hash of the first n names of each path. */
 const DOTS = 0
+/** Longer paths have no column, so that no client can make the index large. */
+const MOST_NAMES = 4
 /** V8 keeps numbers up to this one as small integers. */
 const SMALL = 2 ** 30 - 1
 
@@ -21,8 +23,8 @@ export class ItemIndex {
 
   /** Returns the items at a path and below it, and perhaps a few others. */
   near(items: readonly EventualItem[], place: string): readonly EventualItem[] {
-    if (!place.endsWith(END)) return items
-    const depth = place.split(END).length - 1
+    const depth = place.split(END, MOST_NAMES + 2).length - 1
+    if (!place.endsWith(END) || depth > MOST_NAMES) return items
     return this.#positions(items, depth, hashText(place) & SMALL).map((at) => required(items[at], 'an item'))
   }
 
@@ -38,6 +40,15 @@ export class ItemIndex {
 
   removed(at: number): void {
     for (const column of this.#columns.values()) column.splice(at, 1)
+  }
+
+  /** Keeps the numbers of the items that stay. */
+  filter(stays: readonly boolean[]): void {
+    for (const [depth, column] of this.#columns)
+      this.#columns.set(
+        depth,
+        column.filter((_, at) => stays[at]),
+      )
   }
 
   #positions(items: readonly EventualItem[], depth: number, number: number): readonly number[] {

@@ -175,7 +175,9 @@ async function* tailTopics(client: Client, line: CommandLine, terminal: Terminal
     for await (const batch of batches) {
       const printed = Math.min(left, batch.records.length)
       const records = batch.records.slice(0, printed)
-      yield { jsonLines: records, text: () => records.values().map((record) => recordText(record, isPattern)) }
+      // A group prints one by one, so that it learns before its commit that the reader of a pipe has left.
+      for (const some of line.has('group') ? records.map((record) => [record]) : [records])
+        yield { jsonLines: some, text: () => some.values().map((record) => recordText(record, isPattern)) }
       // Commit the batch only if all its records were printed: without a commit, the others are delivered again.
       if (printed === batch.records.length) await batch.commit().catch(throwUnlessFenced)
       left -= printed

@@ -112,6 +112,7 @@ export function services(): ShardServices {
     isOrdered: () => false,
     leaseEnded: () => undefined,
     hasLease: () => false,
+    isMigrating: () => false,
   }
 }
 
