@@ -51,7 +51,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
   async function onlyPolls(): Promise<void> {
     using query = vi.spyOn(Client.prototype, 'query')
     const texts = (): string[] => query.mock.calls.slice(-5).map(([first]) => String(Object(first).text))
-    await until(() => texts().filter((text) => text.includes('.poll(')).length === 5)
+    await until(() => texts().filter((text) => text.includes('.answer(')).length === 5)
   }
 
   /** Lets the program 7 carry the lock 'shard'. */
@@ -180,7 +180,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
     await sql(`SELECT @.acquire(n, 'lock', 1, 1, '', 10000, 0, true) FROM generate_series(2, 3) n;
       SELECT @.join_room(8, 'room', ''), @.sight(8, NULL); ALTER FUNCTION @.clock RENAME TO own_clock;
       CREATE FUNCTION @.clock() RETURNS bigint LANGUAGE sql AS 'SELECT @.own_clock() - 3600000';
-      SELECT @.poll(false, '{carried,lease,place,member}', '{"","","",""}', '{1,2,3,8}', '{7}', '{1500}')`)
+      SELECT @.answer(false, '{carried,lease,place,member}', '{"","","",""}', '{1,2,3,8}', '{7}', '{1500}')`)
     const later = '@.clock() + 20000'
     await sql(`SELECT @.end_programs(${later})`)
     expect.soft(await sql(`SELECT holder FROM @.holds WHERE expires_at > ${later}`)).toBe('')
@@ -189,7 +189,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
 
   test('renewals leave a poll whose other questions stay slow', async () => {
     await sql(
-      `CREATE OR REPLACE FUNCTION @.newest(in_map text) RETURNS bigint LANGUAGE sql AS 'SELECT 1 FROM pg_sleep(0.05)'`,
+      `CREATE OR REPLACE FUNCTION @.last_change(in_map text) RETURNS bigint LANGUAGE sql AS 'SELECT 1 FROM pg_sleep(0.05)'`,
     )
     await using troupe = await open({ driver })
     troupe
@@ -207,7 +207,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
     const client = await session("SELECT @.acquire(1, 'lock', 1, 1, '', 60000, 0, false); BEGIN")
     const scans = async () =>
       (await client.query(named("SELECT pg_stat_get_xact_numscans('@.holds_pkey'::regclass)"))).rows
-    const text = named("SELECT * FROM @.poll(true, '{lease}', $1, $2, '{}', '{}')")
+    const text = named("SELECT * FROM @.answer(true, '{lease}', $1, $2, '{}', '{}')")
     const renew = async (holder: number, address: string) => (await client.query(text, [[address], [holder]])).rows[0]
     const { note } = await renew(1, '(999,1)')
     expect(await renew(2, note)).toMatchObject({ answer: 0 })
@@ -220,7 +220,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
     await carry(1500)
     const client = await session("SELECT @.join_room(8, 'room', '')")
     const renewal = named(
-      `SELECT @.poll(false, '{carried,member,consumer,silence}', '{"","","",""}', '{1,8,9}', '{7,0,7}', '{1500}')`,
+      `SELECT @.answer(false, '{carried,member,consumer,silence}', '{"","","",""}', '{1,8,9}', '{7,0,7}', '{1500}')`,
     )
     const pagesAfter = async (renewals: number): Promise<number> => {
       for (let left = renewals; left > 0; left--) await client.query(renewal)

@@ -195,7 +195,7 @@ export const MAPS = [
   },
   {
     name: 'bring each change to every watch of its map',
-    file: 'native/engine/cluster/stream/ranges.js',
+    file: 'base/key/range-tree.js',
     find: 'if (isBefore(key, node.item.until))',
     replace: 'if (true)',
     seeds: 10,

@@ -21,7 +21,7 @@ const SLOW_MS: Millis = 10
 const SLOW_ROUNDS = 4
 const ANSWER_MS: Millis = 5000
 const pollOf = (isDurable: boolean): Statement => ({
-  text: `SELECT * FROM @.poll(${isDurable}, $1, $2, $3, $4, $5) WHERE answer IS NOT NULL`,
+  text: `SELECT * FROM @.answer(${isDurable}, $1, $2, $3, $4, $5) WHERE answer IS NOT NULL`,
   isWrite: false,
   isUnlogged: !isDurable,
   isUrgent: true,

@@ -1,33 +1,27 @@
-/** Provides watches of maps in PostgreSQL. They read the table of changes, which keeps the changes for a while. */
+/** Provides watches of maps in PostgreSQL. Each reads the table of changes until it is up to date, and then shares a reader. */
 
+import { onAbort } from '../../../call/aborts.ts'
 import { endableStream } from '../../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../../contract/contract.ts'
-import { invalidCursor } from '../../../contract/errors.ts'
-import { changesCompacted } from '../../shared/errors.ts'
+import { Wakeup } from '../../shared/wakeup.ts'
 import { denialRetry } from '../../shared/warning.ts'
 import type { Statement } from '../connection/database.ts'
-import { bytesOf, textOf } from '../connection/encoding.ts'
-import { topicOf } from '../connection/notifier.ts'
 import type { PostgresParts } from '../part/parts.ts'
+import { type Page, type Position, positionOf, readPage } from './change-pages.ts'
+import { type Follower, SharedReader } from './shared-reader.ts'
 
-const NEWEST: Statement = { text: 'SELECT @.newest($1) AS revision', isWrite: false }
-const NEXT: Statement = {
-  text: `SELECT a.*, a.value IS NULL AND (SELECT is_expired FROM @.changes WHERE map = $1 AND revision = a.revision)
-    AS "isExpired" FROM @.changes_after($1, $2, $3, $4) a WHERE @.may_read()`,
-  isWrite: false,
-}
+const LAST: Statement = { text: 'SELECT @.last_change($1) AS revision', isWrite: false }
 
-interface StoredChange {
-  /** The revision of the change; null if changes after the given revision are no longer kept. */
-  readonly revision: bigint | null
-  /** The key that has changed; null if there are no changes up to `revision`. */
-  readonly key: Uint8Array | null
-  readonly value: Uint8Array | null
-  readonly isExpired: boolean | null
+interface Watch extends KeyRange {
+  readonly map: string
+  readonly signal: AbortSignal
+  readonly read: () => Promise<Page>
+  position: Position
 }
 
 export class PostgresWatches implements Watches {
   readonly #parts: PostgresParts
+  readonly #readers = new Map<string, SharedReader>()
 
   constructor(parts: PostgresParts) {
     this.#parts = parts
@@ -41,48 +35,69 @@ export class PostgresWatches implements Watches {
 
   async *#changes(
     map: string,
-    range: KeyRange,
-    { from, onStanding }: WatchOptions,
+    { from, until }: KeyRange,
+    options: WatchOptions,
     signal: AbortSignal,
   ): AsyncGenerator<Change, void> {
-    const topic = topicOf('map', map)
-    const wakeup = this.#parts.notifier.add(topic)
+    const { database, starts } = this.#parts
+    const position = positionOf(options.from ?? (await starts.add(map, this.#last(map, signal))))
+    const denials = denialRetry(`the watch of '${map}'`)
+    if (options.from === undefined) denials.admitted()
+    const read = (): Promise<Page> => denials.poll(() => readPage(database, watch, watch.position, signal), signal)
+    const watch: Watch = { map, from, until, signal, read, position }
+    // A read waits for the writes below the start, so that a scan after `onStanding` finds them.
+    const first = options.from === undefined ? await read() : undefined
+    await options.onStanding?.()
+    for (let top = yield* catchUp(watch, first); ; top = yield* catchUp(watch)) yield* this.#follow(watch, top)
+  }
+
+  /** Yields the changes of the shared reader, until that drops the watch. */
+  async *#follow(watch: Watch, top: bigint): AsyncGenerator<Change, void> {
+    const { map, from, until, signal } = watch
+    const follower: Follower = { from, until, wakeup: new Wakeup(), changes: [], bytes: 0 }
+    let reader = this.#readers.get(map)
+    // A watch may begin at a revision that the map has not reached.
+    if (reader?.isOver !== false)
+      reader = new SharedReader(this.#parts, map, watch.position.after > top ? positionOf(top) : watch.position)
+    this.#readers.set(map, reader)
+    reader.add(follower)
+    const leave = onAbort(signal, () => reader.drop(follower))
     try {
-      let at = from === undefined ? await this.#parts.starts.add(map, this.#newest(map, signal)) : revisionOf(from)
-      const denials = denialRetry(`the watch of '${map}'`)
-      if (from === undefined) denials.admitted()
-      await onStanding?.()
-      for (;;) {
-        const until = range.until === '' ? null : bytesOf(range.until)
-        const values = [map, at, bytesOf(range.from), until]
-        const page = await denials.poll(() => this.#parts.database.run<StoredChange>(NEXT, values, signal), signal)
-        let isIdle = true
-        for (const { revision, key, value, isExpired } of page) {
-          if (revision === null) throw changesCompacted(map, at)
-          at = revision
-          if (key === null) continue
-          isIdle = false
-          const change = { key: textOf(key), revision, cursor: `${revision}` }
-          yield value === null
-            ? { type: isExpired === true ? 'expired' : 'delete', ...change }
-            : { type: 'set', ...change, value: this.#parts.database.values.fromStored(value) }
+      while (follower.start === undefined) await rest(follower, signal)
+      if (follower.start.after > watch.position.after) yield* catchUp(watch)
+      while (follower.end === undefined || follower.changes.length > 0) {
+        if (follower.changes.length === 0) await rest(follower, signal)
+        follower.bytes = 0
+        for (const change of follower.changes.splice(0)) {
+          if (change.revision <= watch.position.after) continue
+          yield change.type === 'set' ? { ...change, value: new Uint8Array(change.value) } : change
         }
-        if (isIdle) await this.#parts.notifier.until(wakeup, [{ kind: 'map', name: map, numbers: [at] }], signal)
-        signal.throwIfAborted()
       }
+      if (follower.end.after > watch.position.after) watch.position = follower.end
     } finally {
-      this.#parts.notifier.remove(topic, wakeup)
+      leave()
+      reader.drop(follower)
+      if (this.#readers.get(map)?.isOver === true) this.#readers.delete(map)
     }
   }
 
-  async #newest(map: string, signal: AbortSignal): Promise<bigint> {
-    const [row] = await this.#parts.database.run<{ revision: bigint }>(NEWEST, [map], signal)
+  async #last(map: string, signal: AbortSignal): Promise<bigint> {
+    const [row] = await this.#parts.database.run<{ revision: bigint }>(LAST, [map], signal)
     return row?.revision ?? 0n
   }
 }
 
-function revisionOf(from: bigint | string): bigint {
-  if (typeof from === 'bigint') return from
-  if (!/^\d{1,18}$/.test(from)) throw invalidCursor(from)
-  return BigInt(from)
+/** Yields the changes up to the newest one, and returns its revision. */
+async function* catchUp(watch: Watch, first?: Page): AsyncGenerator<Change, bigint> {
+  for (let page = first ?? (await watch.read()); ; page = await watch.read()) {
+    yield* page.changes
+    watch.position = page.next
+    watch.signal.throwIfAborted()
+    if (page.top !== undefined) return page.top
+  }
+}
+
+async function rest({ wakeup }: Follower, signal: AbortSignal): Promise<void> {
+  await wakeup.rest(signal)
+  signal.throwIfAborted()
 }

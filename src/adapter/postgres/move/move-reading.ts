@@ -118,7 +118,7 @@ interface ChangeRow {
   readonly isLost: boolean | null
 }
 
-/** A position has the newest revision of each map, because only the revisions of one map follow the order of commits. */
+/** A position has the newest revision of each map up to which all changes are committed. */
 export async function changesOf(
   database: Database,
   since: string | undefined,

@@ -15,7 +15,7 @@ const FORGET_MS: Millis = 60_000
 /** The pause between two removals while many keys have expired, or many changes are too old. */
 const REMOVAL_GAP_MS: Millis = 10
 const CLEAN: Statement = {
-  text: `SELECT @.compact(@.clock() - $1), @.forget_old(), @.forget_outcomes(), @.forget_caches(),
+  text: `SELECT @.refuse_former(), @.compact(@.clock() - $1), @.forget_old(), @.forget_outcomes(), @.forget_caches(),
     @.forget_guards(), (SELECT min(changed_at) FROM @.changes) < @.clock() - $1 - ${5 * ROUND_MS} AS "isBehind"`,
   isWrite: false,
 }

@@ -5,12 +5,13 @@ import { PLANNED } from './sql.ts'
 
 /** The most changes or keys that one statement counts. */
 const PAGE = 10_000
+const lockOf = (map: string): string => `hashtext('@.caches'), hashtext(${map})`
 /** After this time without `trim`, a map is no cache any more. */
 export const IDLE_MS = 86_400_000
 
 /**
  * A map is a cache from its first `trim` on. That function follows the table `changes` as a watch does, so writes do
- * no work for caches. All these functions run under the lock of the map.
+ * no work for caches. All these functions run under the lock of the cache, for which no write waits.
  */
 export const CACHES: string = `
 -- 'keys' and 'bytes' are the sums of a map's rows in 'uses'. These have the changes up to 'revision', which is null
@@ -46,7 +47,7 @@ END $$;
 
 CREATE OR REPLACE FUNCTION @.forget_caches() RETURNS void LANGUAGE sql AS $$
   SELECT @.forget_uses(map) FROM (SELECT map FROM @.caches WHERE trimmed_at < @.clock() - ${IDLE_MS} LIMIT 1) idle
-  WHERE pg_try_advisory_xact_lock(hashtext('@.entries'), hashtext(map))
+  WHERE pg_try_advisory_xact_lock(${lockOf('map')})
 $$;
 
 -- Copies the present size and revision of these keys to 'uses'.
@@ -72,13 +73,15 @@ CREATE OR REPLACE FUNCTION @.catch_up(in_map text) RETURNS boolean ${PLANNED} AS
 DECLARE
   cache @.caches%ROWTYPE;
   page bytea[];
+  top bigint := @.newest(in_map);
   newest bigint;
 BEGIN
   SELECT * INTO cache FROM @.caches WHERE map = in_map;
   SELECT array_agg(key), max(revision) INTO page, newest FROM (
-    SELECT key, revision FROM @.changes WHERE map = in_map AND revision > cache.revision ORDER BY revision LIMIT ${PAGE}
+    SELECT key, revision FROM @.changes WHERE map = in_map AND revision > cache.revision AND revision <= top
+    ORDER BY revision LIMIT ${PAGE}
   ) later;
-  -- Look for lost changes after reading the others, because compaction does not take the lock of the map.
+  -- Look for lost changes after reading the others, because compaction takes no lock.
   IF cache.revision IS NULL OR cache.revision < (SELECT revision FROM @.compactions WHERE map = in_map) THEN
     PERFORM @.forget_uses(in_map);
     RETURN false;
@@ -98,7 +101,7 @@ CREATE OR REPLACE FUNCTION @.note_reads(in_map text, in_keys bytea[]) RETURNS vo
 DECLARE
   each bytea;
 BEGIN
-  PERFORM @.lock_map(in_map);
+  PERFORM @.era(), pg_advisory_xact_lock(${lockOf('in_map')});
   PERFORM @.catch_up(in_map);
   FOREACH each IN ARRAY in_keys LOOP
     UPDATE @.uses SET used = nextval('@.numbers') WHERE map = in_map AND key = @.stored_key(in_map, each);
@@ -114,14 +117,14 @@ DECLARE
   oldest @.uses[];
   gone bigint;
 BEGIN
-  PERFORM @.lock_map(in_map);
+  PERFORM pg_advisory_xact_lock(${lockOf('in_map')});
   INSERT INTO @.caches (map, revision) VALUES (in_map, @.newest(in_map))
     ON CONFLICT (map) DO UPDATE SET trimmed_at = excluded.trimmed_at;
   IF NOT @.catch_up(in_map) THEN RETURN NULL; END IF;
   SELECT * INTO cache FROM @.caches WHERE map = in_map;
   IF (cache.keys > most_keys OR cache.bytes > most_bytes) IS NOT TRUE THEN RETURN 0; END IF;
   gone := (SELECT @.expire(map, places::tid[]) FROM @.expired() WHERE map = in_map);
-  IF gone > 0 THEN RETURN gone; END IF;
+  IF gone IS NOT NULL THEN RETURN nullif(gone, 0); END IF;
   IF cache.bytes > most_bytes THEN
     oldest := ARRAY(SELECT u::@.uses FROM (
       SELECT * FROM @.uses WHERE map = in_map AND bytes > 0 AND bytes > most_bytes / 2 LIMIT ${REMOVAL_KEYS}
@@ -137,7 +140,12 @@ BEGIN
       WINDOW w AS (ORDER BY used ROWS UNBOUNDED PRECEDING)
     ) ranked WHERE cache.keys - older_keys > most_keys OR cache.bytes - older_bytes > most_bytes
   );
-  gone := @.evict(in_map, excess);
+  PERFORM @.lock_keys(ARRAY[in_map], excess) WHERE cardinality(excess) > 0;
+  -- A key that was written meanwhile stays.
+  gone := @.evict(in_map, ARRAY(
+    SELECT key FROM @.uses u WHERE ${withKeys('@.uses', 'excess')}
+      AND used >= (SELECT revision FROM @.entries e WHERE e.map = in_map AND e.key = u.key)
+  ));
   -- Another program may have deleted rows by SQL, which leaves no change.
   IF gone < cardinality(excess) THEN PERFORM @.recount(in_map, excess); END IF;
   RETURN nullif(gone, 0);

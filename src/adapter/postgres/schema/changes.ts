@@ -1,6 +1,6 @@
-/** Contains the SQL of watches. A reader that has seen a revision of a map has seen all earlier ones. */
+/** Contains the SQL of watches. They read a map only up to a revision below which no writer is under way. */
 
-import { PLANNED } from './sql.ts'
+import { PLANNED, PLPGSQL } from './sql.ts'
 
 export const CHANGES: string = `
 -- What watches read. A deleted key has no value.
@@ -19,13 +19,22 @@ CREATE INDEX changes_age ON @.changes (changed_at);
 CREATE TABLE @.compactions (map text COLLATE "C" PRIMARY KEY, revision bigint NOT NULL);
 
 -- The newest revision of a map that a reader can see.
-CREATE OR REPLACE FUNCTION @.newest(in_map text) RETURNS bigint LANGUAGE sql STABLE AS $$
+CREATE OR REPLACE FUNCTION @.last_change(in_map text) RETURNS bigint LANGUAGE sql STABLE AS $$
   SELECT greatest(
     (SELECT max(revision) FROM @.changes WHERE map = in_map),
     (SELECT revision FROM @.compactions WHERE map = in_map),
     0
   )
 $$;
+
+-- Like 'last_change', but returns only when all earlier changes of the map can be seen too.
+CREATE OR REPLACE FUNCTION @.newest(in_map text) RETURNS bigint ${PLPGSQL} AS $$
+DECLARE
+  top bigint := @.last_change(in_map);
+BEGIN
+  PERFORM @.await_writers(ARRAY[in_map], top);
+  RETURN top;
+END $$;
 
 -- Whether the database has lost the change with this revision: its era has ended, and the map had not come so far.
 CREATE OR REPLACE FUNCTION @.is_undone(in_map text, in_revision bigint) RETURNS boolean ${PLANNED} STABLE AS $$
@@ -38,28 +47,46 @@ BEGIN
     AND NOT EXISTS (SELECT FROM @.compactions WHERE map = in_map AND revision >= in_revision);
 END $$;
 
--- The next changes after a revision. If there are none, a row tells up to which revision. A row without a revision says
--- that some of the changes are no longer kept, or were undone.
-CREATE OR REPLACE FUNCTION @.changes_after(in_map text, after bigint, in_from bytea, in_until bytea)
-RETURNS TABLE (revision bigint, key bytea, value bytea) ${PLANNED} STABLE AS $$
+-- Returns the changes of a range among the next ones after a position: see 'Position' in change-pages.ts. Each has its
+-- place among all keys. A last row without a key tells how far the page goes. Without it, changes are lost.
+CREATE OR REPLACE FUNCTION @.read_changes(in_map text, after bigint, base bigint, seen bigint, in_from bytea, in_until bytea)
+RETURNS TABLE (revision bigint, place int, key bytea, value bytea, "isExpired" boolean, "isEnd" boolean, "isQuiet" boolean)
+${PLANNED} AS $$
 #variable_conflict use_column
 DECLARE
-  newest bigint := @.newest(in_map);
+  top bigint := @.newest(in_map);
+  each record;
+  rows int := 0;
+  bytes bigint := 0;
 BEGIN
-  IF after < (SELECT c.revision FROM @.compactions c WHERE map = in_map) OR @.is_undone(in_map, after) THEN
-    RETURN QUERY SELECT NULL::bigint, NULL::bytea, NULL::bytea;
-    RETURN;
+  place := 0; "isEnd" := true;
+  FOR each IN SELECT c.*, c.key >= in_from AND (c.key < in_until) IS NOT FALSE AS is_wanted FROM @.changes c
+    WHERE map = in_map AND c.revision > after AND c.revision <= top ORDER BY c.revision
+  LOOP
+    place := place + 1;
+    CONTINUE WHEN NOT each.is_wanted;
+    revision := each.revision; key := each.key; value := each.value; "isExpired" := each.is_expired;
+    RETURN NEXT;
+    rows := rows + 1; bytes := bytes + coalesce(octet_length(each.value), 0);
+    "isEnd" := rows < 500 AND bytes < 4194304;
+    EXIT WHEN NOT "isEnd";
+  END LOOP;
+  -- Look for lost changes after reading the others, because compaction takes no lock.
+  IF after < (SELECT c.revision FROM @.compactions c WHERE map = in_map) OR @.is_undone(in_map, after) THEN RETURN; END IF;
+  IF EXISTS (SELECT FROM @.eras WHERE number > after) AND NOT EXISTS (SELECT FROM @.compactions c WHERE map = in_map AND c.revision > base) THEN
+    IF seen > (SELECT count(*) FROM @.changes c WHERE map = in_map AND c.revision > base AND c.revision <= after) THEN RETURN; END IF;
   END IF;
-  RETURN QUERY
-  SELECT page.revision, page.key, page.value FROM (
-    SELECT found.*, sum(coalesce(octet_length(found.value), 0)) OVER (ORDER BY revision) AS bytes FROM (
-      SELECT c.revision, c.key, c.value FROM @.changes c
-      WHERE map = in_map AND revision > after AND key >= in_from AND (in_until IS NULL OR key < in_until)
-      ORDER BY revision LIMIT 500
-    ) found
-  ) page WHERE bytes - coalesce(octet_length(page.value), 0) < 4194304;
-  IF NOT FOUND THEN RETURN QUERY SELECT greatest(newest, after), NULL::bytea, NULL::bytea; END IF;
+  IF "isEnd" THEN revision := top; END IF;
+  key := NULL; value := NULL; "isQuiet" := @.last_change(in_map) = top;
+  RETURN NEXT;
 END $$;
+
+-- Like 'read_changes', for former drivers. A row without a revision says that changes are lost.
+CREATE OR REPLACE FUNCTION @.changes_after(in_map text, after bigint, in_from bytea, in_until bytea)
+RETURNS TABLE (revision bigint, key bytea, value bytea) LANGUAGE sql AS $$
+  WITH page AS (SELECT greatest(revision, after) AS revision, key, value FROM @.read_changes(in_map, after, after, 0, in_from, in_until))
+  SELECT page.* FROM (SELECT) one LEFT JOIN page ON EXISTS (SELECT FROM page WHERE key IS NULL) ORDER BY revision, key
+$$;
 
 -- Deletes changes that are older than a time.
 CREATE OR REPLACE FUNCTION @.compact(before bigint) RETURNS void LANGUAGE sql AS $$

@@ -7,26 +7,31 @@ export const LOADING: string = `
 -- Jumps from map to map in the index. A row without a key has the position of its map before the listed changes.
 -- The planner expects so many rows that it would compile each call, which takes far longer than the query.
 CREATE OR REPLACE FUNCTION @.changes_since(since json, most int) RETURNS TABLE (map text, revision bigint, key bytea, "isLost" boolean)
-LANGUAGE sql STABLE SET jit = off AS $$
-  WITH RECURSIVE changed (map) AS (
+${PLPGSQL} SET jit = off AS $$
+#variable_conflict use_column
+DECLARE
+  top bigint := (SELECT last_value FROM @.numbers);
+BEGIN
+  PERFORM @.await_writers(NULL, top);
+  RETURN QUERY WITH RECURSIVE changed (map) AS (
     SELECT min(map) FROM @.changes
     UNION ALL SELECT (SELECT min(c.map) FROM @.changes c WHERE c.map > changed.map) FROM changed WHERE map IS NOT NULL
   ), maps AS (
     SELECT map, c.revision > coalesce(known, 0) AS is_lost,
-      CASE WHEN since IS NULL OR c.revision > coalesce(known, 0) THEN @.newest(map) ELSE coalesce(known, 0) END AS known
+      CASE WHEN since IS NULL OR c.revision > coalesce(known, 0) THEN least(@.last_change(map), top) ELSE coalesce(known, 0) END AS known
     FROM (SELECT map FROM changed WHERE map IS NOT NULL UNION SELECT map FROM @.compactions) names
     LEFT JOIN (SELECT key COLLATE "C" AS map, value::bigint AS known FROM json_each_text(since)) given USING (map)
     LEFT JOIN @.compactions c USING (map)
   )
   SELECT map, known, NULL, is_lost FROM maps
   UNION ALL SELECT map, later.*, false FROM maps, LATERAL (
-    SELECT revision, key FROM @.changes c WHERE c.map = maps.map AND revision > known ORDER BY revision LIMIT most
+    SELECT revision, key FROM @.changes c WHERE c.map = maps.map AND revision > known AND revision <= top ORDER BY revision LIMIT most
   ) later
   -- The claim of a step is no change until its record, which gives it an end. See 'claim_key'.
   UNION ALL SELECT map, 0, key, false FROM maps, LATERAL (
     SELECT key FROM @.entries e WHERE e.map = maps.map AND expires_at IS NULL OFFSET 0
-  ) claims WHERE strpos(map, 'troupe/workflow/step@') > 0 AND EXISTS (SELECT FROM @.marks WHERE state = 'frozen')
-$$;
+  ) claims WHERE strpos(map, 'troupe/workflow/step@') > 0 AND EXISTS (SELECT FROM @.marks WHERE state = 'frozen');
+END $$;
 
 -- Finishes the sends into frozen queues, because other engines have no undecided messages.
 CREATE OR REPLACE FUNCTION @.decide_frozen() RETURNS void ${PLPGSQL} AS $$

@@ -85,6 +85,8 @@ BEGIN
       SELECT holder FROM @.holds WHERE name = own AND token IS NULL AND value = successor ORDER BY place LIMIT 1
     );
   END IF;
+  PERFORM @.lock_keys(array_agg(map), array_agg(key)) FROM @.entries WHERE lease = in_holder HAVING count(*) > 0;
+  IF NOT FOUND THEN RETURN; END IF;
   FOR leased IN SELECT DISTINCT map FROM @.entries WHERE lease = in_holder ORDER BY map LOOP
     PERFORM @.clear(leased, in_holder);
   END LOOP;

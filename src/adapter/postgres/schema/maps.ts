@@ -2,16 +2,21 @@
 
 import { among, PLANNED, PLPGSQL } from './sql.ts'
 
-/** The most expired keys that one round removes. Writers of a map wait while its keys are removed. */
+/** The most expired keys that one round removes. Writers of these keys wait meanwhile. */
 export const REMOVAL_KEYS = 2000
 
 /** Like `among`, for keys of `in_map`. */
 export const withKeys = (table: string, keys: string): string =>
   among(keys, `${table} WHERE map = in_map AND key = item`)
 
+const FIND_KEYS = `RETURN QUERY SELECT g.at, e.value, e.revision, (e.expires_at - moment)::float8,
+    EXISTS (SELECT FROM @.caches c WHERE c.map = g.map OFFSET 0)
+  FROM unnest(in_maps, in_keys) WITH ORDINALITY g(map, key, at),
+    LATERAL (SELECT * FROM @.entries WHERE map = g.map AND key = @.stored_key(g.map, g.key) OFFSET 0) e;`
+
 /**
- * A statement takes the locks of all its maps before it reads a key or the clock, and holds them until it is committed.
- * So transactions are strictly serializable, and the revisions of a map grow in the order of the commits.
+ * A statement holds the locks of its keys until it is committed. So transactions are strictly serializable, and the
+ * revisions of a key grow in the order of the commits.
  */
 export const MAPS: string = `
 CREATE TABLE @.entries (
@@ -29,24 +34,8 @@ CREATE TABLE @.entries (
 CREATE INDEX entries_lease ON @.entries (lease) WHERE lease IS NOT NULL;
 CREATE INDEX entries_end ON @.entries (expires_at) WHERE expires_at IS NOT NULL;
 
--- A row changes under the lock of its map, and its key is absent. A crash may lose it: a value is then not stored.
+-- A row changes under the lock of its key, which is absent. A crash may lose it: a value is then not stored.
 CREATE UNLOGGED TABLE @.guards (map text COLLATE "C", key bytea, id bigint NOT NULL, ends bigint NOT NULL, PRIMARY KEY (map, key));
-
-CREATE OR REPLACE FUNCTION @.lock_map(map text) RETURNS void ${PLPGSQL} AS
-$$ BEGIN PERFORM @.era(), pg_advisory_xact_lock(hashtext('@.entries'), hashtext(map)); END $$;
-
--- All take the locks of maps in the same order, so that they do not block each other.
-CREATE OR REPLACE FUNCTION @.lock_maps(maps text[]) RETURNS void ${PLPGSQL} AS $$
-BEGIN
-  PERFORM @.lock_map(map) FROM (SELECT DISTINCT map FROM unnest(maps) map ORDER BY map) sorted;
-END $$;
-
--- Draws revisions, and returns the first. Other maps may get some of the following numbers too, but not those whose
--- locks the caller holds.
-CREATE OR REPLACE FUNCTION @.draw(count int) RETURNS bigint ${PLPGSQL} AS $$
-BEGIN
-  RETURN (SELECT min(nextval('@.numbers')) FROM generate_series(1, count));
-END $$;
 
 -- Returns the keys that have a row, all as they were at one moment. The 'ttl' of an expired key is at most 0.
 CREATE OR REPLACE FUNCTION @.find_keys(in_maps text[], in_keys bytea[])
@@ -56,19 +45,18 @@ ${PLANNED} STABLE AS $$
 DECLARE
   moment bigint := @.clock();
 BEGIN
-  RETURN QUERY SELECT g.at, e.value, e.revision, (e.expires_at - moment)::float8,
-    EXISTS (SELECT FROM @.caches c WHERE c.map = g.map OFFSET 0)
-  FROM unnest(in_maps, in_keys) WITH ORDINALITY g(map, key, at),
-    LATERAL (SELECT * FROM @.entries WHERE map = g.map AND key = @.stored_key(g.map, g.key) OFFSET 0) e;
+  ${FIND_KEYS}
 END $$;
 
 -- Like 'find_keys', but waits for the writes that are under way. One of them may have renewed a key just before its end.
 CREATE OR REPLACE FUNCTION @.find_settled(in_maps text[], in_keys bytea[])
-RETURNS TABLE (at bigint, value bytea, revision bigint, ttl float8, "isCache" boolean) ${PLPGSQL} AS $$
+RETURNS TABLE (at bigint, value bytea, revision bigint, ttl float8, "isCache" boolean) ${PLANNED} AS $$
+#variable_conflict use_column
+DECLARE
+  moment bigint := @.clock();
 BEGIN
-  PERFORM pg_advisory_xact_lock_shared(hashtext('@.entries'), hashtext(map))
-    FROM (SELECT DISTINCT map FROM unnest(in_maps) map ORDER BY map) sorted;
-  RETURN QUERY SELECT * FROM @.find_keys(in_maps, in_keys);
+  PERFORM @.await_writers(in_maps, ${2n ** 60n}) WHERE NOT pg_is_in_recovery();
+  ${FIND_KEYS}
 END $$;
 
 -- Writes or deletes distinct keys. Returns the number of each, its new revision (null if the condition does not hold),
@@ -80,14 +68,16 @@ CREATE OR REPLACE FUNCTION @.write(
 #variable_conflict use_column
 DECLARE
   moment bigint;
+  first bigint;
 BEGIN
   IF in_fence IS NOT NULL AND NOT @.is_held(in_fence, in_token) THEN RETURN; END IF;
   IF in_lease IS NOT NULL THEN
     PERFORM FROM @.holds WHERE holder = in_lease FOR SHARE;
     IF NOT FOUND THEN RETURN; END IF;
   END IF;
-  PERFORM @.lock_map(in_map);
+  PERFORM @.lock_keys(ARRAY[in_map], in_keys);
   moment := @.clock();
+  first := @.draw(cardinality(in_keys));
   RETURN QUERY
   WITH given AS (
     SELECT g.at, g.key, g.value, g.condition, e.revision AS present
@@ -100,7 +90,7 @@ BEGIN
   ), written AS MATERIALIZED (
     SELECT at, key, value, present, CASE
       WHEN (condition IS NULL OR condition = coalesce(present, 0)) AND (value IS NOT NULL OR present IS NOT NULL)
-      THEN nextval('@.numbers')
+      THEN first + at - 1
     END AS revision FROM given
   ), stored AS (
     INSERT INTO @.entries SELECT in_map, key, value, revision, in_lease FROM written
@@ -160,7 +150,7 @@ DECLARE
   done bigint[]; done_maps text[]; done_keys bytea[]; done_values bytea[]; revisions bigint[]; ends bigint[];
 BEGIN
   IF in_fence IS NOT NULL AND NOT @.is_held(in_fence, in_token) THEN RETURN; END IF;
-  PERFORM @.lock_maps(maps);
+  PERFORM @.lock_keys(maps, keys);
   micros := extract(epoch FROM clock_timestamp()) * 1000000;
   moment := (micros + 500) / 1000;
   first := @.draw(cardinality(keys));
@@ -228,7 +218,7 @@ BEGIN
   IF in_id IS NOT NULL THEN PERFORM @.note_outcome(in_sent_at, in_id, done); END IF;
 END $$;
 
--- Creates a key without the lock of its map. For the application's transaction, an existing key is an error.
+-- Creates a key without its lock in 'key_locks'. For the application's transaction, an existing key is an error.
 CREATE OR REPLACE FUNCTION @.claim_key(in_map text, in_key bytea, in_value bytea, is_within boolean)
 RETURNS boolean ${PLPGSQL} AS $$
 DECLARE
@@ -243,34 +233,38 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Deletes all keys of a map, or only those of a lease. Returns their number.
+-- Deletes all keys of a map, or only those of a lease, whose locks the caller holds. Returns their number.
 -- Does not count the keys that had expired.
 CREATE OR REPLACE FUNCTION @.clear(in_map text, in_lease bigint) RETURNS bigint ${PLPGSQL} AS $$
 DECLARE
   moment bigint;
   gone bigint;
+  first bigint;
 BEGIN
-  PERFORM @.lock_map(in_map);
+  IF in_lease IS NULL THEN PERFORM @.lock_map(in_map);
+  ELSE first := @.draw((SELECT count(*)::int FROM @.entries WHERE lease = in_lease)); END IF;
   moment := @.clock();
   WITH deleted AS (
     DELETE FROM @.entries WHERE map = in_map AND (in_lease IS NULL OR lease = in_lease)
     RETURNING coalesce(long_key, key) AS key, coalesce(expires_at <= moment, false) AS is_expired
   ), noted AS (
-    INSERT INTO @.changes SELECT in_map, nextval('@.numbers'), key, NULL, moment, is_expired FROM deleted
+    INSERT INTO @.changes SELECT in_map, coalesce(first + row_number() OVER () - 1, nextval('@.numbers')), key, NULL, moment,
+      is_expired FROM deleted
   )
   SELECT count(*) INTO gone FROM deleted WHERE NOT is_expired;
   IF in_lease IS NULL THEN DELETE FROM @.guards WHERE map = in_map; END IF;
   RETURN gone;
 END $$;
 
--- Removes stored keys, of which watches then get 'expired'. The caller holds the lock of the map. Returns their number.
+-- Removes stored keys, of which watches then get 'expired'. The caller holds their locks. Returns their number.
 CREATE OR REPLACE FUNCTION @.evict(in_map text, in_keys bytea[]) RETURNS bigint ${PLANNED} AS $$
 DECLARE
   moment bigint := @.clock();
+  first bigint := @.draw(cardinality(in_keys));
   gone bigint;
 BEGIN
   WITH deleted AS (DELETE FROM @.entries WHERE ${withKeys('@.entries', 'in_keys')} RETURNING coalesce(long_key, key) AS key)
-  INSERT INTO @.changes SELECT in_map, nextval('@.numbers'), key, NULL, moment, true FROM deleted;
+  INSERT INTO @.changes SELECT in_map, first + row_number() OVER () - 1, key, NULL, moment, true FROM deleted;
   GET DIAGNOSTICS gone = ROW_COUNT;
   RETURN gone;
 END $$;
@@ -287,11 +281,14 @@ END $$;
 
 -- Removes these rows of a map, unless they were written meanwhile. Returns their number.
 CREATE OR REPLACE FUNCTION @.expire(in_map text, places tid[]) RETURNS bigint ${PLANNED} SET lock_timeout = '1s' AS $$
+DECLARE
+  keys bytea[] := ARRAY(SELECT key FROM (SELECT map, key FROM @.entries WHERE ctid = ANY (places) OFFSET 0) e WHERE map = in_map);
 BEGIN
-  PERFORM @.lock_map(in_map);
+  IF cardinality(keys) = 0 THEN RETURN 0; END IF;
+  PERFORM @.lock_keys(ARRAY[in_map], keys);
   RETURN @.evict(in_map, ARRAY(
-    SELECT key FROM (SELECT map, key, expires_at FROM @.entries WHERE ctid = ANY (places) OFFSET 0) e
-    WHERE map = in_map AND expires_at <= @.clock()
+    SELECT key FROM (SELECT key, expires_at FROM @.entries WHERE ${withKeys('@.entries', 'keys')} OFFSET 0) e
+    WHERE expires_at <= @.clock()
   ));
 END $$;
 

@@ -2,6 +2,7 @@
 
 import { IDLE_MS } from './caches.ts'
 import { MOST_TALLIES } from './counts.ts'
+import { MAY_REFUSE } from './former-drivers.ts'
 import { IS_GRANTED, RENEWED_END } from './locks.ts'
 import { PLANNED } from './sql.ts'
 import { OUTCOME_MS } from './transactions.ts'
@@ -71,7 +72,7 @@ const ANSWERS: Readonly<Record<QuestionKind, string>> = {
   /** The message `a` of the queue `name` has ended. */
   result: dueIf("coalesce((SELECT state FROM @.messages WHERE queue = q.name AND id = q.a), 'dead') = 'dead'"),
   /** The map `name` has changed after the revision `a`, or has lost that change. */
-  map: dueIf("'engine' = ANY (marked) OR @.newest(q.name) > q.a OR @.is_undone(q.name, q.a)"),
+  map: dueIf("'engine' = ANY (marked) OR @.last_change(q.name) > q.a OR @.is_undone(q.name, q.a)"),
   /** The partition `b` of the topic `name` with the id `a` does not end at the offset `c`. */
   partition: dueIf(`${isMarked("'topic ' || q.name")} OR NOT ${has('@.topics WHERE id = q.a')}
     OR NOT ${has('@.partitions WHERE topic = q.a AND part = q.b AND end_offset = q.c')}`),
@@ -96,7 +97,7 @@ const ANSWERS: Readonly<Record<QuestionKind, string>> = {
     dueIf(`q.b = 1 OR (SELECT min(changed_at) FROM @.changes) < moment - q.a OR (SELECT min(until) FROM @.results) <= moment
     OR (SELECT min(sent_at) FROM @.outcomes) < moment - ${2 * OUTCOME_MS}
     OR ${has(`@.caches WHERE trimmed_at < moment - ${IDLE_MS}`)} OR ${has('@.guards WHERE ends < moment')}
-    OR EXISTS (SELECT FROM @.tallies ORDER BY queue OFFSET ${MOST_TALLIES})`),
+    OR EXISTS (SELECT FROM @.tallies ORDER BY queue OFFSET ${MOST_TALLIES}) OR ${MAY_REFUSE}`),
   expiredKeys: dueIf('(SELECT min(expires_at) FROM @.entries) <= moment'),
   untendedTopics: dueIf(
     '(SELECT min(due_at) FROM @.partitions) <= moment OR (SELECT min(expires_at) FROM @.topic_groups) < moment',
@@ -142,7 +143,7 @@ export const RENEWING: ReadonlySet<string> = new Set(KINDS.slice(KINDS.indexOf('
 
 export const POLL: string = `
 -- Returns the answers with the positions of their questions. A kind that meets a locked table answers with NaN.
-CREATE OR REPLACE FUNCTION @.poll(is_durable boolean, kinds text[], names text[], all_a bigint[], all_b bigint[], all_c bigint[])
+CREATE OR REPLACE FUNCTION @.answer(is_durable boolean, kinds text[], names text[], all_a bigint[], all_b bigint[], all_c bigint[])
 RETURNS TABLE (question int, answer float8, note text) ${PLANNED} SET lock_timeout = '10ms' AS $$
 DECLARE
   moment bigint := @.clock();

@@ -13,9 +13,11 @@ import { DELIVERY } from './delivery.ts'
 import { DUPLICATES } from './duplicates.ts'
 import { ERAS } from './eras.ts'
 import { FLOWS } from './flows.ts'
+import { FORMER_DRIVERS } from './former-drivers.ts'
 import { LOADING } from './loading.ts'
 import { LOCKS } from './locks.ts'
 import { LONG_KEYS } from './long-keys.ts'
+import { MAP_LOCKS } from './map-locks.ts'
 import { MAPS } from './maps.ts'
 import { MARKS } from './marks.ts'
 import { PEERS } from './peers.ts'
@@ -40,6 +42,7 @@ export const SUBJECTS: readonly string[] = [
   LOCKS,
   PROGRAMS,
   PEERS,
+  MAP_LOCKS,
   MAPS,
   LONG_KEYS,
   CHANGES,
@@ -64,4 +67,5 @@ export const SUBJECTS: readonly string[] = [
   TRANSACTIONS,
   LOADING,
   POLL,
+  FORMER_DRIVERS,
 ]

@@ -1,5 +1,6 @@
 /** Contains the SQL that commits transactions and handlers, and that tells the outcomes of statements. */
 
+import { SHARING_VERSION } from './former-drivers.ts'
 import { isBetween } from './long-keys.ts'
 import { sendJointly } from './sending.ts'
 import { PLANNED, PLPGSQL } from './sql.ts'
@@ -43,7 +44,7 @@ CREATE OR REPLACE FUNCTION @.forget_outcomes() RETURNS void LANGUAGE sql AS $$
   ))
 $$;
 
--- Locks the maps of a commit and those of its ranges, and fails unless each range has keys with the given revisions, in
+-- Locks the maps of a commit's ranges as a whole, and fails unless each range has keys with the given revisions, in
 -- their order. Each write gives its key a revision that the map has never had, so the keys need no comparison. An empty
 -- 'until' means the end of the map. The fence is locked first, as in every other statement.
 CREATE OR REPLACE FUNCTION @.expect_ranges(
@@ -59,7 +60,8 @@ DECLARE
 BEGIN
   IF in_fence IS NOT NULL AND NOT @.is_held(in_fence, in_token) THEN RETURN false; END IF;
   FOR each IN SELECT DISTINCT map FROM unnest(written || maps) map ORDER BY map LOOP
-    IF each.map = ANY (written) THEN PERFORM @.lock_map(each.map);
+    IF each.map = ANY (maps) OR (SELECT a.least FROM @.about a) < ${SHARING_VERSION} THEN
+      PERFORM pg_advisory_xact_lock(hashtext('@.entries'), hashtext(each.map));
     ELSE PERFORM pg_advisory_xact_lock_shared(hashtext('@.entries'), hashtext(each.map));
     END IF;
   END LOOP;
@@ -153,7 +155,7 @@ BEGIN
   LOOP
     FOREACH owner IN ARRAY each.owners LOOP is_refused[owner] := true; END LOOP;
   END LOOP;
-  PERFORM @.era(), @.lock_maps(maps);
+  PERFORM @.lock_keys(maps, map_keys);
   moment := @.clock();
   first := @.draw(cardinality(maps));
   SELECT array_agg(coalesce(e.revision, 0) ORDER BY g.at), array_agg(e.expires_at ORDER BY g.at) INTO stored, stored_ends
@@ -203,8 +205,8 @@ CREATE OR REPLACE FUNCTION @.finish(
 DECLARE
   hash bytea;
 BEGIN
-  -- Lock maps before messages, as a transaction does.
-  IF cardinality(maps) > 0 THEN PERFORM @.lock_maps(maps); END IF;
+  -- Lock keys before messages, as a transaction does.
+  IF cardinality(maps) > 0 THEN PERFORM @.lock_keys(maps, map_keys); END IF;
   IF arrived IS NOT NULL THEN PERFORM @.arrive(in_queue, ARRAY[in_id], arrived); END IF;
   -- The only message to this queue needs no room if it has the same key: see 'sendJointly'.
   IF cardinality(array_positions(targets, in_queue)) = 1 THEN

@@ -16,7 +16,7 @@ export const TRANSACT_WITH_RANGES: Statement = {
   isWrite: true,
 }
 
-/** @param written the maps whose locks the commit takes for its keys */
+/** @param written the maps of the commit's keys */
 export function rangeValues(ranges: readonly RangeExpectation[], written: readonly string[], fence?: Fence): Values {
   return [
     ...fenceValues(fence),

@@ -4,6 +4,7 @@ import type { Millis } from '../../../base/time.ts'
 import { inSchema } from '../connection/database.ts'
 import { PINNED } from '../connection/session.ts'
 import { BASICS } from '../schema/basics.ts'
+import { SHARING_VERSION } from '../schema/former-drivers.ts'
 import { SUBJECTS } from '../schema/schema.ts'
 import { KEPT_RIGHTS, OLD_OBJECTS } from './kept-rights.ts'
 import { LATER_VERSIONS } from './versions.ts'
@@ -110,7 +111,8 @@ needed := ARRAY(SELECT oid FROM pg_class WHERE relnamespace = '"${schema}"'::reg
   AND (${locked.join('\n    OR ')}) ORDER BY oid);
 ${LOCK_ALL}
 ${steps.join('\n')}
-UPDATE @.about SET version = ${VERSION}, codec = coalesce(codec, '${codec}') WHERE version < ${VERSION};
+UPDATE @.about a SET version = ${VERSION}, codec = coalesce(codec, '${codec}'),
+  least = CASE WHEN present = 0 THEN ${SHARING_VERSION} ELSE a.least END WHERE version < ${VERSION};
 PERFORM set_config(key, value, true) FROM json_each_text(earlier) WHERE value IS NOT NULL;
 END $setup$;
 `

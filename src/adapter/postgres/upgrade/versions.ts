@@ -86,7 +86,7 @@ export const LATER_VERSIONS: readonly Version[] = [
   },
   // The functions delete nothing because of a rule that was omitted. Drivers before 0.4.0 lose theirs.
   {
-    adds: '',
+    adds: 'key_locks',
     changes: {
       rates: 'ALTER TABLE @.rates ADD long_key bytea;',
       results: 'ALTER TABLE @.results ADD key_hash bytea;',

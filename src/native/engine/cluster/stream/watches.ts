@@ -2,13 +2,13 @@
 
 import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { intervalOf } from '../../../../base/key/key-interval.ts'
+import { Ranges } from '../../../../base/key/range-tree.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { encodeChangeTrace, isMarked, type Selection } from '../../../format/command/change.ts'
 import { GRANT_MAP } from '../../../format/command/lease.ts'
 import { REPLY, type WatchEvent, type WatchRequest, writeWatchEvent } from '../../../format/wire/request.ts'
 import type { TracedKey } from '../../../format/wire/trace.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
-import { Ranges } from './ranges.ts'
 import { barRefusal, refusal } from './refusal.ts'
 import type { Source } from './source.ts'
 

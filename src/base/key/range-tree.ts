@@ -1,6 +1,6 @@
 /** Finds the key ranges that contain a key, without comparing the key with each range. */
 
-import { compareKeys } from '../../../../base/key/key-order.ts'
+import { compareKeys } from './key-order.ts'
 
 /** A range of keys in [from, until); an `until` of `''` means to the end. */
 interface KeyRange {

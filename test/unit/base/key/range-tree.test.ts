@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { isInRange } from '../../../../../../src/base/key/key-order.ts'
-import { SeededRandom } from '../../../../../../src/base/random.ts'
-import { Ranges } from '../../../../../../src/native/engine/cluster/stream/ranges.ts'
+import { isInRange } from '../../../../src/base/key/key-order.ts'
+import { Ranges } from '../../../../src/base/key/range-tree.ts'
+import { SeededRandom } from '../../../../src/base/random.ts'
 
 test('an interval tree finds exactly those ranges that contain a key, while ranges are added and deleted', {
   tags: 'long',
