@@ -23,7 +23,7 @@ import {
 import type { ThreadContext } from './handler/in-thread.ts'
 import { optional, PacedProgress } from './handler/paced-progress.ts'
 
-const OUTSIDE = ['emit', 'set', 'delete', 'publish', 'commit', 'extend']
+const OUTSIDE = ['emit', 'set', 'delete', 'publish', 'signalRun', 'commit', 'extend']
 
 class HandlerHost {
   readonly #handler: Handler<unknown, ThreadContext>

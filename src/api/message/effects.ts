@@ -3,6 +3,7 @@
  * acknowledgement.
  */
 
+import type { SignalCall } from './signal-run.ts'
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { FLOW_HEADER, type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
@@ -28,7 +29,7 @@ const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 const REQUESTED_KEEP_MS: Millis = 60_000
 
 type Pending = Effect | Promise<Effect>
-export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer' | 'definitions' | 'log'>
+export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer' | 'definitions' | 'log' | 'signalEffect'>
 
 /** Throws for a key that transactions and handlers cannot use. */
 export function checkEntry(map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string): void {
@@ -146,6 +147,12 @@ export class EffectBuffer {
     const effect = (sent: OutgoingRecord): Effect => ({ type: 'publish', topic: { name, rules }, ...sent })
     this.#count(bytesOf(record, value))
     this.#add(record instanceof Promise ? record.then(effect) : effect(record))
+  }
+
+  signalRun(...signal: SignalCall): void {
+    const { effect, bytes } = this.#parts.signalEffect(...signal)
+    this.#count(bytes)
+    this.#add(effect)
   }
 
   result(queue: ValuesOption, value: unknown, options: { readonly retention?: Duration }): void {

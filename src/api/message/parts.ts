@@ -1,5 +1,6 @@
 /** The parts that all handles of queues and topics share. */
 
+import type { SignalEffect } from './signal-run.ts'
 import type { BytePool } from '../../base/binary/byte-pool.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
@@ -81,6 +82,7 @@ export interface MessageParts extends TimePorts {
   readonly solitude: Solitude
   readonly around?: Around | undefined
   readonly histories: () => QueueHistories
+  readonly signalEffect: SignalEffect
   readonly trimmer: Pick<Trimmer, 'written'>
   readonly definitions?: Pick<Definitions, 'use'> | undefined
   /** The caches of maps, which must learn what handlers write. */

@@ -1,3 +1,4 @@
+import { signalEffect } from '../workflow/call/committed-signal.ts'
 import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { BytePool } from '../../base/binary/byte-pool.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
@@ -193,6 +194,7 @@ class OpenTroupe implements Troupe {
       problems: new WorkerProblems(parts.clock),
       engineOfQueue: parts.driver.engineOfQueue,
       histories: lazy(() => new Histories(() => this.#parts, untraced)),
+      signalEffect: (...signal) => signalEffect(this.#parts, ...signal),
       log: parts.log,
       handling: parts.handling,
       contexts: parts.contexts ?? NO_CONTEXTS,

@@ -120,6 +120,7 @@ export interface FacetNeeds {
     readonly set: 'queues.effects' | 'maps'
     readonly delete: 'queues.effects' | 'maps'
     readonly publish: 'queues.effects' | 'topics'
+    readonly signalRun: 'queues.effects' | 'transactions'
     readonly result: 'flows'
     readonly children: 'flows'
     readonly childOutcomes: 'flows'

@@ -1,5 +1,6 @@
 /** One run of a transaction's function: it remembers the reads, collects the changes, and commits them. */
 
+import type { SignalCall, SignalRun } from '../message/signal-run.ts'
 import { defined, invalidArgument } from '../../base/argument.ts'
 import { NO_BYTES } from '../../base/binary/bytes.ts'
 import type { Duration } from '../../base/duration.ts'
@@ -70,6 +71,8 @@ export interface Transaction {
   delete<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): void
   /** Sends a message to any queue when the transaction commits. It arrives exactly once, perhaps a moment later. */
   emit<Value, Input>(this: void, queue: QueueDefinition<Value, Input>, value: Input, options?: SendOptions): void
+  /** Signals a run when the transaction commits. The signal arrives exactly once, or becomes a dead letter. */
+  readonly signalRun: SignalRun
   /** Publishes a record to any topic when the transaction commits. It arrives exactly once, perhaps a moment later. */
   publish<Value, Input>(this: void, topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void
 }
@@ -151,6 +154,10 @@ export class TransactionRun implements Transaction {
 
   get emit(): Transaction['emit'] {
     return publicCall((queue, value, options = NO_OPTIONS) => this.#forUnkeyed().send(queue, value, options))
+  }
+
+  get signalRun(): Transaction['signalRun'] {
+    return publicCall((...signal: SignalCall) => this.#forUnkeyed().signalRun(...signal))
   }
 
   get publish(): Transaction['publish'] {

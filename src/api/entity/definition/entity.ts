@@ -1,3 +1,4 @@
+import type { SignalRun } from '../../message/signal-run.ts'
 import type { Duration } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ExpiryOptions } from '../../../contract/contract.ts'
@@ -143,6 +144,8 @@ export interface EntitySelf<State, Event = never> {
   idempotencyKey(effect: string): string
   /** Sends a message to any queue. */
   emit<Value, Input>(queue: QueueDefinition<Value, Input>, value: Input, options?: SendOptions): void
+  /** Signals a run. The signal arrives exactly once, or becomes a dead letter. */
+  readonly signalRun: SignalRun
   /** Publishes a record to any topic. */
   publish<Value, Input>(topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void
   /**

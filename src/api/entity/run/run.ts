@@ -1,5 +1,6 @@
 /** One run of a handler: its `self`, which collects all changes until the handler returns. */
 
+import type { SignalCall } from '../../message/signal-run.ts'
 import { badArgument, invalidArgument, refuseUnknownOptions, unknownName } from '../../../base/argument.ts'
 import { checkedCron } from '../../../base/calendar/cron.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
@@ -198,6 +199,10 @@ export class EntityRun implements EntitySelf<unknown> {
 
   emit<Value, Input>(queue: QueueDefinition<Value, Input>, value: Input, options: SendOptions = NO_OPTIONS): void {
     this.#buffer('emit').send(queue, value, options)
+  }
+
+  signalRun(...signal: SignalCall): void {
+    this.#buffer('signalRun').signalRun(...signal)
   }
 
   publish<Value, Input>(

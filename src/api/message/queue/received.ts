@@ -1,5 +1,6 @@
 /** A message that the application settles itself, with the time limit of its attempt. */
 
+import type { SignalCall } from '../signal-run.ts'
 import { checkFunction } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
@@ -210,6 +211,7 @@ function collect(add: NonNullable<AcknowledgeOptions['effects']>, parts: Receive
     set: publicCall((map, key, value, options = NO_OPTIONS) => effects.set(map, key, value, options)),
     delete: publicCall((map, key) => effects.delete(map, key)),
     publish: publicCall((topic, value, options = NO_OPTIONS) => effects.publish(topic, value, options)),
+    signalRun: publicCall((...signal: SignalCall) => effects.signalRun(...signal)),
     result: publicCall((value, options = NO_OPTIONS) => effects.result(parts.definition, value, options)),
   })
   if (isPromise(returned)) throw isAsync('effects')

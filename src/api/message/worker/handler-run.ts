@@ -1,5 +1,6 @@
 /** The run of a handler: its message, and what the handler can do with it. */
 
+import type { SignalCall } from '../signal-run.ts'
 import { badArgument, invalidArgument } from '../../../base/argument.ts'
 import { type Headers, ORIGIN_HEADER } from '../../../base/binary/headers.ts'
 import type { Place } from '../../../base/collection/linked-list.ts'
@@ -175,6 +176,10 @@ export class HandlerRun implements HandlerContext {
 
   get delete(): HandlerContext['delete'] {
     return publicCall((map, key) => this.#open().delete(map, key))
+  }
+
+  get signalRun(): HandlerContext['signalRun'] {
+    return publicCall((...signal: SignalCall) => this.#open().signalRun(...signal))
   }
 
   get publish(): HandlerContext['publish'] {

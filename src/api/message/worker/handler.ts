@@ -1,5 +1,6 @@
 /** Declares the handlers of messages, and the context that they get. */
 
+import type { SignalRun } from '../signal-run.ts'
 import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { ExpiryOptions } from '../../../contract/contract.ts'
@@ -58,6 +59,8 @@ export interface HandlerContext<Result = unknown> {
   ): void
   /** Deletes any key of any strong map. */
   delete<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): void
+  /** Signals a run together with the acknowledgement. The signal arrives exactly once, or becomes a dead letter. */
+  readonly signalRun: SignalRun
   /** Publishes a record to any topic. A record for another shard arrives a moment later, exactly once. */
   publish<Value, Input>(this: void, topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void
   /**

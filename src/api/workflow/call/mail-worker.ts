@@ -1,5 +1,8 @@
 /** Takes the messages of a workflow: starts runs, brings commands to their owners, and serves the gates. */
 
+import { isTroupeError } from '../../../base/error.ts'
+import { headersOfSignal, SIGNAL_NAME_HEADER } from './committed-signal.ts'
+import { isStartWaiting } from './waiting-starts.ts'
 import { withJitter } from '../../../base/backoff.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
@@ -15,7 +18,7 @@ import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { End } from '../history/changes.ts'
 import { notFound } from '../history/commands.ts'
 import { type Head, hasEnded, type Parent } from '../history/head.ts'
-import { alarmDelay, type Command, DELAYED_MS, emit, leaving, type Mail, mailOf } from '../history/mail.ts'
+import { alarmDelay, type Command, DELAYED_MS, emit, leaving, type Mail, mailOf, type SentSignal } from '../history/mail.ts'
 import { callTitle, parseCall } from '../history/record.ts'
 import { endOf, READING_MS, RunStore } from '../history/store.ts'
 import { derived } from '../history/values.ts'
@@ -30,6 +33,8 @@ const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
 const TICK_EVERY_MS: Millis = 5000
 /** An alarm that comes less than this too early wakes its run, because clocks differ. */
 const EARLY_MS: Millis = 1000
+/** So many attempts of a signal wait for a start that is still on its way to its queue. They take about 5 s. */
+const EARLY_ATTEMPTS = 10
 
 export class MailWorker {
   readonly #definition: WorkflowDefinition
@@ -69,6 +74,13 @@ export class MailWorker {
 
   /** All messages of a schedule have the same key, so their runs are named after the schedule and the time. */
   async #start({ id, key, value, headers, sentAt }: QueueMessage<unknown>): Promise<void> {
+    const name = headers[SIGNAL_NAME_HEADER]
+    if (name !== undefined) {
+      const { values } = this.#commander.store
+      const signal = { name, value: values.encode(value, `signal '${name}'`), number: derived(key, id, sentAt) }
+      checkRunId(key)
+      return void (await this.#commander.tellOwner(key, { type: 'signal', signal, isUnchecked: true }, NO_OPTIONS))
+    }
     const run = headers[FIRING_HEADER] ?? (key || id)
     checkRunId(run)
     const input = this.#commander.store.values.encode(value, 'the input of a run')
@@ -173,6 +185,8 @@ export class MailWorker {
   /** Nobody listens for a detached start. It goes to the workflow's queue, whose worker makes it a dead letter. */
   async #refused(id: string, command: Command, error: unknown, context: HandlerContext): Promise<void> {
     if (command.type !== 'start' && command.type !== 'signal') return this.#notApplied(id, command, context)
+    if (command.type === 'signal' && command.isUnchecked === true && command.parent === undefined)
+      return this.#untaken(id, command.signal, error, context)
     if (command.signal !== undefined && command.parent === undefined) {
       const message = `the signal '${command.signal.name}' of a committed transaction was refused: ${this.#parts.log?.explain(error)}`
       this.#parts.log?.add({
@@ -184,6 +198,15 @@ export class MailWorker {
     } else if (command.type === 'start' && command.parent === undefined)
       context.emit(this.#definition.queue, this.#commander.store.values.decode(command.input), { key: id })
     else report(command.parent, this.#failureOf(error), context)
+  }
+
+  /** A signal waits for the start of its run. Otherwise it goes the way of a refused start. */
+  async #untaken(id: string, { name, value }: SentSignal, error: unknown, context: HandlerContext): Promise<void> {
+    const { queue, name: workflow } = this.#definition
+    if (isTroupeError(error, 'NOT_FOUND')) {
+      if (context.attempt < EARLY_ATTEMPTS || (await isStartWaiting(this.#parts, workflow, id))) throw error
+    }
+    context.emit(queue, this.#commander.store.values.decode(value), { key: id, headers: headersOfSignal(name) })
   }
 
   #failureOf(error: unknown): End {

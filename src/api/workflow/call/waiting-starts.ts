@@ -1,5 +1,6 @@
 /** Finds the starts that wait in queues. Children and messages become runs only when a program takes them. */
 
+import { SIGNAL_NAME_HEADER } from './committed-signal.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ifSupported } from '../../../contract/errors.ts'
 import { startsOf } from '../definition/define.ts'
@@ -31,4 +32,14 @@ export function countStarts(parts: WorkflowParts, workflow: string, options: Cal
     const stored = await Promise.all([...ids].map((id) => store.readHead(id, options)))
     return waiting + stored.filter(({ head }) => head === undefined).length
   })
+}
+
+/** Whether the queue of starts has one for this run that is due, and that no worker has finished. */
+export async function isStartWaiting({ driver }: WorkflowParts, workflow: string, id: string): Promise<boolean> {
+  const { name } = startsOf(workflow)
+  const range = { key: id, limit: Number.POSITIVE_INFINITY }
+  for (const messages of [driver.messages.peek(name, 'waiting', range), driver.messages.held?.(name, range) ?? []])
+    for await (const { key, headers } of messages)
+      if (key === id && headers[SIGNAL_NAME_HEADER] === undefined) return true
+  return false
 }

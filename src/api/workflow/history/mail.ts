@@ -181,13 +181,13 @@ export class Post {
     this.#codec = codec
   }
 
-  effectOf({ workflow, key, mail, delay = 0 }: Letter): TransactionEffect {
+  effectOf({ workflow, key, mail, delay = 0 }: Letter, isLoose = true): TransactionEffect {
     const queue = this.#queues.get(workflow) ?? mailOf(workflow)
     this.#queues.set(workflow, queue)
     const options = { key, delay, priority: priorityOf(key, mail) }
     // The queue has no schema, so the message is no promise.
     const message = outgoingMessage(queue, mail, options, this.#codec) as OutgoingMessage
     // A run or a gate sends all its letters from one shard, and those of different senders need no order.
-    return { type: 'send', queue: { name: queue.name, rules: queue.rules }, message, isLoose: true }
+    return { type: 'send', queue: { name: queue.name, rules: queue.rules }, message, isLoose }
   }
 }

@@ -456,6 +456,10 @@ class Context implements UndoContext {
     return this.#asEffect(this.#transaction.emit)
   }
 
+  get signalRun(): Transaction['signalRun'] {
+    return this.#asEffect(this.#transaction.signalRun)
+  }
+
   get publish(): Transaction['publish'] {
     return this.#asEffect(this.#transaction.publish)
   }
