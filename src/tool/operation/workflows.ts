@@ -42,6 +42,7 @@ type Labelled = { readonly label: RunLabels }
 type Filter = { readonly workflow?: string; readonly state?: readonly RunState[] }
 type Search = Filter & Labelled & Pick<RunListOptions, 'from' | 'until'>
 type Forking = Labelled & { readonly from: string; readonly count?: number; readonly newId?: string }
+type Starting = Labelled & { readonly id?: string; readonly priority?: number }
 type Named = { readonly name: string }
 type Retry = Search & { readonly code?: string; readonly rate?: number }
 type Repeatable = Named & { readonly deduplicate?: string }
@@ -103,9 +104,9 @@ export const SHOW_RUN: Operation<OnRun & { readonly workflow: string }, object, 
   call: ({ workflow, run }, options) => existingRun(workflow, run, options),
 }
 
-export const START_RUN: Operation<OnWorkflow, Labelled & { readonly id?: string }, Promise<RunHandle>, WithValue> = {
+export const START_RUN: Operation<OnWorkflow, Starting, Promise<RunHandle>, WithValue> = {
   summary: 'start a run, and show its id',
-  fields: { id: NEW_ID, label: labels('A label of the new run') },
+  fields: { id: NEW_ID, label: labels('A label of the new run'), priority: optionalInteger('0 (default) to 9. Higher ones pass the limits of the workflow first.', 0, 9) },
   call: ({ workflow }, { value, label, ...options }) => workflow.start(value, { ...options, labels: label }),
 }
 

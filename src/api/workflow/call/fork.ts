@@ -35,6 +35,7 @@ export interface Fork {
   readonly id: string
   readonly from: string
   readonly count: number
+  readonly priority?: number | undefined
   readonly labels: readonly LabelChange[]
 }
 
@@ -52,7 +53,9 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
     { type: 'rules', version: recordsOf(records, 'rules')[0]?.version ?? unnamedRulesOf(records) },
     { type: 'fork', origin: store.values.encode(wanted.origin, 'the origin') },
   ] as const
-  const own = copied.map((record) => (record.type === 'start' ? { ...record, firstNonce: fresh.nonce } : record))
+  const own = copied.map((record) =>
+    record.type === 'start' ? { ...record, firstNonce: fresh.nonce, priority: wanted.priority ?? record.priority } : record,
+  )
   const all = [...own, ...marks.map((mark) => recordOf(mark, fresh.startedAt))]
   const large = copied.flatMap((record) => largeOf(record) ?? [])
   const from = { run: wanted.origin, nonce: origin.nonce }

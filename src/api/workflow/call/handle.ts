@@ -21,7 +21,7 @@ import type {
   StartOptions,
   TroupeWorkflow,
 } from '../definition/handle.ts'
-import { checkLabel, checkRunId, RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
+import { checkLabel, checkPriority, checkRunId, RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
 import type { RunRequest } from '../definition/request.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { End } from '../history/changes.ts'
@@ -38,7 +38,7 @@ import { fork } from './fork.ts'
 import { eventsOf, readRun, statusOf } from './inspect.ts'
 import { readStream } from './stream.ts'
 
-const START_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'id', 'labels'])
+const START_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'id', 'labels', 'priority'])
 const STREAM_OPTIONS: ReadonlySet<string> = new Set(['from', 'signal'])
 const SIGNAL_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'deduplicate'])
 const FORK_OPTIONS: ReadonlySet<string> = new Set([...START_OPTIONS, 'from', 'count'])
@@ -162,10 +162,12 @@ export class WorkflowHandle implements TroupeWorkflow {
     let id = named === undefined ? this.newId() : named
     checkRunId(id)
     const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
+    const { priority } = options
+    checkPriority(priority)
     const start = await this.#startOf(id, raw, signal)
     const working = named ?? commander.workingId(id, callOf(options))
     id = typeof working === 'string' ? working : await working
-    await commander.start(id, Object.assign(start, { labels, signal }), callOf(options))
+    await commander.start(id, Object.assign(start, { labels, signal, priority }), callOf(options))
     return new WorkflowRunHandle(this, id)
   }
 
@@ -287,11 +289,13 @@ class WorkflowRunHandle implements RunHandle {
 
   async fork(given: ForkOptions): Promise<RunHandle> {
     const options = checkedCall('run.fork', given, FORK_OPTIONS)
-    const { from, count = 1, id = this.#workflow.newId(), labels = {} } = options
+    const { from, count = 1, id = this.#workflow.newId(), labels = {}, priority } = options
+    checkPriority(priority)
     checkLabel('from', from)
     checkInteger('count', count, 1)
     checkRunId(id)
-    await fork(this.#commander, { origin: this.id, id, from, count, labels: checkedLabels(labels) }, callOf(options))
+    const wanted = { origin: this.id, id, from, count, priority, labels: checkedLabels(labels) }
+    await fork(this.#commander, wanted, callOf(options))
     return new WorkflowRunHandle(this.#workflow, id)
   }
 

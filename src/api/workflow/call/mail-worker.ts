@@ -1,5 +1,6 @@
 /** Takes the messages of a workflow: starts runs, brings commands to their owners, and serves the gates. */
 
+import { hasLimits } from '../run/activation.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { headersOfSignal, SIGNAL_NAME_HEADER } from './committed-signal.ts'
 import { isStartWaiting } from './waiting-starts.ts'
@@ -86,11 +87,19 @@ export class MailWorker {
     const input = this.#commander.store.values.encode(value, 'the input of a run')
     // A restore may deliver the message again, and the run then has the same idempotency keys.
     const nonce = derived(this.#definition.name, run, id, sentAt)
+    const priority = await this.#priorityOf(id)
     await this.#commander.start(
       run,
-      { type: 'start', input, nonce, keep: STARTED_KEEP_MS, isUnchecked: true },
+      { type: 'start', input, nonce, priority, keep: STARTED_KEEP_MS, isUnchecked: true },
       NO_OPTIONS,
     )
+  }
+
+  /** A delivery does not tell the priority of its message. Only limits need it, so other workflows save the read. */
+  async #priorityOf(message: string): Promise<number | undefined> {
+    const { queue, options } = this.#definition
+    if (!hasLimits(options.runs) && !hasLimits(options.steps)) return undefined
+    return (await this.#parts.driver.messages.inspect(queue.name, message, NO_OPTIONS))?.priority
   }
 
   async #take({ id, key, value: mail, sentAt }: QueueMessage<Mail>, context: HandlerContext): Promise<void> {
@@ -196,7 +205,7 @@ export class MailWorker {
         message,
       })
     } else if (command.type === 'start' && command.parent === undefined)
-      context.emit(this.#definition.queue, this.#commander.store.values.decode(command.input), { key: id })
+      context.emit(this.#definition.queue, this.#commander.store.values.decode(command.input), { key: id, priority: command.priority ?? 0 })
     else report(command.parent, this.#failureOf(error), context)
   }
 

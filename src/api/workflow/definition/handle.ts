@@ -107,6 +107,8 @@ export interface RunEvent {
 export interface StartOptions extends CallOptions<Duration> {
   /** The id of the run, 1 to 1,024 bytes. A second start with the same id and input starts nothing. Default: a random id. */
   readonly id?: string
+  /** 0 (the default) to 9. Within the workflow's limits, a higher priority gets places first. A fork keeps its origin's. */
+  readonly priority?: number
   /** The labels of the run. A run that exists keeps its own, and a fork also has those of its origin. */
   readonly labels?: RunLabels
 }

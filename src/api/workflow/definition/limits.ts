@@ -1,6 +1,6 @@
 /** The limits of workflows. */
 
-import { badArgument } from '../../../base/argument.ts'
+import { badArgument, checkInteger } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkBound } from '../../data/key.ts'
 
@@ -43,6 +43,10 @@ export const STARTED_KEEP_MS: Millis = 600_000
 export const UNSTARTED_KEEP_MS: Millis = 365 * 24 * 3_600_000
 export const CONCURRENCY_LIMIT = 10_000
 export const DEFAULT_KEEP_MS: Millis = 7 * 24 * 3_600_000
+
+export function checkPriority(priority: number | undefined): void {
+  if (priority !== undefined) checkInteger('priority', priority, 0, 9)
+}
 
 export function checkRunId(id: string): void {
   checkText('the id of a run', id, ID_LIMIT_BYTES)

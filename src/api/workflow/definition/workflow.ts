@@ -146,6 +146,8 @@ export interface ChildRunOptions {
    * exists, the parent takes its result, and never cancels it.
    */
   readonly id?: string
+  /** The priority of the child within its workflow's limits, as in a start. Default 0. */
+  readonly priority?: number
   /** Changes the labels that the child inherits from its parent. An undefined value removes its label. */
   readonly labels?: Readonly<Record<string, string | undefined>>
 }

@@ -88,6 +88,10 @@ export function watchersOf({ history, records }: Draft): HistoryRecord<'watcher'
   return recordsOf(history.records.concat(records), 'watcher')
 }
 
+export function startOf({ history, records }: Draft): HistoryRecord<'start'> | undefined {
+  return history.find({ type: 'start' }) ?? recordsOf(records, 'start')[0]
+}
+
 /** Sends the message that wakes the run at this time. */
 export function setAlarm(draft: Draft, alarm: WallMillis): void {
   draft.change({ alarm })
@@ -97,8 +101,10 @@ export function setAlarm(draft: Draft, alarm: WallMillis): void {
 /** Asks the first of these gates for a place. A step may ask several times, so its tickets have numbers. */
 export function ask(draft: Draft, name: string, way: Pick<Ticket, 'gates' | 'key'>, values: RunValues): void {
   const position = draft.history.records.length + draft.records.length + (draft.head?.noted ?? 0)
-  const ticket: Ticket = { run: draft.id, id: `${draft.head?.nonce.toString(36)} ${position}`, name, ...way }
   if (draft.history.tickets.has(name)) return
+  const priority = startOf(draft)?.priority
+  const id = `${draft.head?.nonce.toString(36)} ${position}`
+  const ticket: Ticket = { run: draft.id, id, name, ...way, ...(priority ? { priority } : {}) }
   draft.add({ type: 'ask', call: name, id: name === RUN_TICKET ? 0 : position, ticket: values.encodeOwn(ticket) })
   draft.post(way.gates[0] ?? '', { type: 'enter', ticket })
 }

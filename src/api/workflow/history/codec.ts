@@ -43,7 +43,7 @@ type Slots<Field> = { readonly [Slot in 'subject' | 'number' | 'time' | 'bytes']
 
 /** The field of a record that each slot of its row has. A `sentAt` takes the slot `time`, negated. */
 const SLOTS: { readonly [Type in RecordType]: Slots<keyof NewRecord<Type>> } = {
-  start: { subject: 'inherited', number: 'firstNonce', bytes: 'value' },
+  start: { subject: 'inherited', number: 'firstNonce', time: 'priority', bytes: 'value' },
   rules: { number: 'version' },
   done: { subject: 'call', number: 'attempt', time: 'began', bytes: 'value' },
   retry: { subject: 'call', number: 'attempt', time: 'began', bytes: 'error' },

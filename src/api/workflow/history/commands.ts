@@ -64,14 +64,14 @@ function apply(command: Command, draft: Draft, store: RunStore): boolean {
 
 /** Returns false if a further parent asks for the result of a run that has ended, so that the run cannot send it. */
 function start(command: Start, draft: Draft, store: RunStore): boolean {
-  const { input, parent, trace = '', keep = 0, givenHash = 0 } = command
+  const { input, parent, trace = '', keep = 0, givenHash = 0, inherited, priority } = command
   const { head } = draft
   if (head === undefined) {
     if (command.nonce !== undefined && command.nonce === draft.deleted) return true
     const fresh = newHead(draft.now, command.nonce ?? randomId(store.parts.random))
     const labels = relabelled(NONE, command.labels ?? NONE)
     draft.begin(Object.assign(fresh, { inputHash: fingerprintOf(input), givenHash, parent, trace, keep, labels }))
-    draft.add({ type: 'start', value: input, firstNonce: command.nonce ?? 0, inherited: command.inherited })
+    draft.add({ type: 'start', value: input, firstNonce: command.nonce ?? 0, inherited, priority })
   }
   if (command.signal !== undefined) return signal(command.signal, draft, store)
   const isOwnParent = parent !== undefined && head?.parent?.nonce === parent.nonce && head.parent.call === parent.call

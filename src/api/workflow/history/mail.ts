@@ -35,6 +35,8 @@ export interface Ticket {
   readonly gates: readonly string[]
   /** The `key` of the run, in the ticket of a step. */
   readonly key?: string
+  /** The priority of the run, unless it is 0. */
+  readonly priority?: number
 }
 
 export interface Order {
@@ -59,6 +61,7 @@ export type Command =
       readonly nonce?: number
       /** See `Head.givenHash`. */
       readonly givenHash?: number | undefined
+      readonly priority?: number | undefined
       readonly labels?: readonly LabelChange[] | undefined
       /** The names of the labels that come from the parent, joined by `=`. */
       readonly inherited?: string

@@ -48,7 +48,7 @@ const REFERENCE = 'r'
 /** The fields of each type of record. Values and errors are encoded. */
 interface Fields {
   /** `firstNonce` is the nonce of the message or fork that has started the run, and may come again. Otherwise it is 0. */
-  start: { value: Uint8Array; firstNonce?: number; inherited?: string | undefined }
+  start: { value: Uint8Array; firstNonce?: number; inherited?: string | undefined; priority?: number | undefined }
   rules: { version: number }
   /** With `large`, the value is empty. */
   done: Outcome & { value: Uint8Array; large?: LargeValue | undefined }

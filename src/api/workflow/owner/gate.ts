@@ -1,7 +1,8 @@
 /**
- * The limits of a workflow. A gate admits tickets in the order of their arrival. Its messages have its name as their key,
- * so one worker of the cluster handles them at a time, and each change commits with its message. A burst of tickets
- * delays a `leave` or a `tick`, so the gate looks for free places and at the time with each message.
+ * The limits of a workflow. A gate admits tickets by their priority, and then in the order of their arrival. Its messages
+ * have its name as their key, so one worker of the cluster handles them at a time, and each change commits with its
+ * message. A burst of tickets delays a `leave` or a `tick`, so the gate looks for free places and at the time with each
+ * message.
  */
 
 import { RateWindow } from '../../../base/collection/rate-window.ts'
@@ -19,12 +20,18 @@ import type { RunStore } from '../history/store.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import { type Ahead, type GateMessage, isHandled, takeBacklog } from './backlog.ts'
 
-interface GateState {
-  /** The ids of the admitted tickets. */
-  holders: string[]
-  /** The number of the first ticket in line, and that of the next one to join it. */
+/** The number of the first entry of a line, and that of the next one to join it. */
+interface Line {
   first: number
   next: number
+}
+
+/** Each ticket that waits is in the gate's own line. One that leaves early leaves a gap. */
+interface GateState extends Line {
+  /** The ids of the admitted tickets. */
+  holders: string[]
+  /** The lines of the priorities above 0, the highest first. Their entries are numbers of the gate's own line. */
+  urgent?: UrgentLine[]
   /** Whether a message will let the gate go on, when its rate or a hold allows that. */
   isTicking: boolean
   /** When that message is due. */
@@ -34,13 +41,15 @@ interface GateState {
   ahead?: Ahead | undefined
 }
 
+type UrgentLine = Line & { readonly priority: number }
+
 const GATES = defineMap<GateState>('troupe/workflow/gate', { placement: PLACEMENT })
-const LINES = defineMap<Ticket>('troupe/workflow/line', { placement: PLACEMENT })
+const LINES = defineMap<Ticket | number>('troupe/workflow/line', { placement: PLACEMENT })
 /** The holders of each gate whose `leave` is on its way. */
 const FREED = defineMap<readonly string[]>('troupe/workflow/freed', { placement: PLACEMENT })
 const FREED_MS: Millis = 60_000
-/** The most tickets that one message takes from the line. Each has up to two effects. */
-const ADMITTED_AT_ONCE = 255
+/** The most tickets that one message takes from the line. Each has up to two effects, or three with a priority. */
+const ADMITTED_AT_ONCE = 250
 
 interface Candidate {
   readonly ticket: Ticket
@@ -75,6 +84,10 @@ function release(state: GateState, mails: readonly GateMail[], left: Set<string>
     if (mail.type === 'leave') left.add(mail.ticket)
   }
   state.holders = state.holders.filter((id) => !left.has(id))
+}
+
+function byPriority(one: Candidate, other: Candidate): number {
+  return (other.ticket.priority ?? 0) - (one.ticket.priority ?? 0)
 }
 
 export class Gate {
@@ -112,9 +125,9 @@ export class Gate {
     const arriving = [...own, ...mails]
       .flatMap((mail) => (mail.type === 'enter' ? mail.ticket : []))
       .map(async (ticket) => ({ ticket, hasEnded: left.has(ticket.id), heldUntil: await this.#heldUntil(ticket) }))
-    for (const candidate of await Promise.all(arriving)) {
+    for (const candidate of (await Promise.all(arriving)).sort(byPriority)) {
       const isNext = (candidate.hasEnded || state.first === state.next) && (await this.#admit(state, candidate))
-      if (!isNext) this.#context.set(LINES, `${state.next++} ${this.#key}`, candidate.ticket)
+      if (!isNext) this.#join(state, candidate.ticket)
     }
     const isEmpty = state.holders.length === 0 && state.first === state.next && !state.isTicking && ahead === undefined
     if (!isEmpty) this.#context.set(GATES, this.#key, state)
@@ -139,22 +152,50 @@ export class Gate {
     return [state, freed]
   }
 
+  #join(state: GateState, ticket: Ticket): void {
+    const { priority } = ticket
+    if (priority !== undefined) {
+      const lines = state.urgent ?? []
+      const line = lines.find((each) => each.priority === priority) ?? { priority, first: 0, next: 0 }
+      if (line.next === 0) state.urgent = [...lines, line].sort((one, other) => other.priority - one.priority)
+      this.#context.set(LINES, this.#entry(line.next++, priority), state.next)
+    }
+    this.#context.set(LINES, this.#entry(state.next++), ticket)
+  }
+
+  #entry(number: number, priority?: number): string {
+    return `${priority === undefined ? '' : `${priority}/`}${number} ${this.#key}`
+  }
+
   /** Reads twice as many tickets in each round, because the runs of a long line may all have been killed. */
   async #admitLine(state: GateState): Promise<void> {
-    const end = Math.min(state.next, state.first + ADMITTED_AT_ONCE)
+    // Reads do not see this commit, so the gate must remember the gaps that it makes.
+    const gaps = new Set<number>()
+    let left = ADMITTED_AT_ONCE
     for (let count = 1; state.first < state.next && this.#isOpen(state); count *= 2) {
-      if (state.first === end) return this.#tick(state, 0)
-      const length = Math.min(count, end - state.first)
-      const front = await Promise.all(Array.from({ length }, (_, at) => this.#candidateAt(state.first + at)))
-      for (const candidate of front) {
+      const [urgent] = state.urgent ?? []
+      const [line, cost] = urgent === undefined ? [state, 1] : [urgent, 2]
+      const length = Math.min(count, Math.floor(left / cost), line.next - line.first)
+      if (length === 0) return this.#tick(state, 0)
+      left -= length * cost
+      const front = Array.from({ length }, async (_, at) => {
+        const own = line.first + at
+        const number = urgent === undefined ? own : await this.#read<number>(LINES.name, this.#entry(own, urgent.priority))
+        return { number, candidate: number === undefined || gaps.has(number) ? undefined : await this.#candidateAt(number) }
+      })
+      for (const { number, candidate } of await Promise.all(front)) {
         if (candidate !== undefined && !(await this.#admit(state, candidate))) return
-        this.#context.delete(LINES, `${state.first++} ${this.#key}`)
+        this.#context.delete(LINES, this.#entry(line.first++, urgent?.priority))
+        if (urgent === undefined || number === undefined) continue
+        this.#context.delete(LINES, this.#entry(number))
+        gaps.add(number)
       }
+      if (urgent !== undefined && urgent.first === urgent.next) state.urgent?.shift()
     }
   }
 
   async #candidateAt(number: number): Promise<Candidate | undefined> {
-    const ticket = await this.#read<Ticket>(LINES.name, `${number} ${this.#key}`)
+    const ticket = await this.#read<Ticket>(LINES.name, this.#entry(number))
     if (ticket === undefined) return undefined
     // The run of a head that cannot be read must not stop the line.
     const reading = this.#store.readHead(ticket.run, {}).catch(() => undefined)

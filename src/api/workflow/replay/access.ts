@@ -18,7 +18,7 @@ import { NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { exponentialDelay } from '../../message/retry.ts'
 import { checkWorkflowName } from '../definition/define.ts'
-import { checkLabel, checkRunId, RUN_PROGRESS_LIMIT_BYTES } from '../definition/limits.ts'
+import { checkLabel, checkPriority, checkRunId, RUN_PROGRESS_LIMIT_BYTES } from '../definition/limits.ts'
 import type { RunRequest } from '../definition/request.ts'
 import type {
   ChildRun,
@@ -49,7 +49,7 @@ const STEP_OPTIONS: ReadonlySet<string> = new Set([
 ])
 const SIGNAL_OPTIONS: ReadonlySet<string> = new Set(['timeout', 'otherwise'])
 const UNTIL_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
-const CHILD_OPTIONS: ReadonlySet<string> = new Set(['id', 'labels'])
+const CHILD_OPTIONS: ReadonlySet<string> = new Set(['id', 'labels', 'priority'])
 const SCOPE_OPTIONS: ReadonlySet<string> = new Set(['uncancellable'])
 const HANDLE_OPTIONS: ReadonlySet<string> = new Set(['validate'])
 
@@ -303,6 +303,7 @@ export class RunAccess implements WorkflowRun {
     const calls = this.#calls
     const next = calls.nextChild(definition.name)
     if (options.id !== undefined) checkRunId(options.id)
+    checkPriority(options.priority)
     const id = next.isAdopted ? next.id : (options.id ?? next.id)
     const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
     const input = calls.values.for(definition).encodeInCode(given, `the input of child '${definition.name}'`)
@@ -311,6 +312,7 @@ export class RunAccess implements WorkflowRun {
       id,
       input,
       labels,
+      priority: options.priority,
       isDetached,
       isAdopted: next.isAdopted,
       isNamed: next.isAdopted || options.id !== undefined,

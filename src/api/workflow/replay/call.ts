@@ -35,6 +35,7 @@ export interface ChildStart {
   readonly id: string
   readonly input: Uint8Array
   readonly labels: readonly LabelChange[] | undefined
+  readonly priority: number | undefined
   readonly isDetached: boolean
   /** Whether a run with this id may exist already. */
   readonly isNamed: boolean

@@ -5,7 +5,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { checkLabel, DEFAULT_KEEP_MS } from '../definition/limits.ts'
 import type { WorkflowDefinition, WorkflowLimit, WorkflowLimits } from '../definition/workflow.ts'
-import { ask, cancelIfLate, setAlarm, tidy, watchersOf } from '../history/changes.ts'
+import { ask, startOf, cancelIfLate, setAlarm, tidy, watchersOf } from '../history/changes.ts'
 import { sizeOf } from '../history/codec.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
@@ -87,7 +87,7 @@ function isInLine(draft: Draft): boolean {
 
 /** A run whose `key` throws fails with that error. */
 function joinLine(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
-  const { value = NO_BYTES } = draft.history.find({ type: 'start' }) ?? recordsOf(draft.records, 'start')[0] ?? {}
+  const { value = NO_BYTES } = startOf(draft) ?? {}
   const [input, key] = [(): unknown => values.decode(value), referenceIn(value)?.key]
   try {
     gatesOf(definition, 'steps', input, key)

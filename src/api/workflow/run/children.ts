@@ -99,14 +99,14 @@ export class Children {
   }
 
   /** The nonce follows from the call, so the child has the same idempotency keys if a restore repeats its start. */
-  #startOf({ key, source }: Call, { input, labels: own = NONE, isDetached, isAdopted }: ChildStart): Start {
+  #startOf({ key, source }: Call, { input, labels: own = NONE, isDetached, isAdopted, priority }: ChildStart): Start {
     const { trace } = this.#ports.head
     const nonce = derived(source, key)
     const passed = this.#ports.log.history.rules >= RULES_0_6 ? this.#ports.labels() : NONE
     const inherited = passed.flatMap(({ name }) => (new Map(own).has(name) ? [] : name)).join('=')
     const labels = relabelled(passed, own, inherited).map(({ name, value }): LabelChange => [name, value])
     const parent = isDetached ? undefined : this.#parentOf(key)
-    return { type: 'start', input, labels, inherited, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce }
+    return { type: 'start', input, labels, priority, inherited, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce }
   }
 
   #parentOf(call: string): Parent {
