@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { pipeline } from 'node:stream/promises'
 import { open } from 'troupe'
+import { serveEvents } from 'troupe/sse'
 import { agent, decide } from './agent.mjs'
 
 const { PORT = '3000', TROUPE_DATA_DIR = 'temp/agent' } = process.env
@@ -32,26 +32,9 @@ async function answer(request, response) {
     case 'POST /decide':
       await agents.run(id).update(decide, JSON.parse(await text(request)))
       return response.end()
-    case 'GET /stream': {
-      const left = new AbortController()
-      response.once('close', () => left.abort())
-      const from = Number(request.headers['last-event-id'] ?? -1) + 1
-      response.writeHead(200, { 'content-type': 'text/event-stream' }).flushHeaders()
-      return pipeline(events(agents.run(id), { from, signal: left.signal }), response)
-    }
+    case 'GET /stream':
+      return serveEvents(agents.run(id), response)
     default:
       return response.writeHead(404).end()
   }
-}
-
-/**
- * The id of an event is its offset. The browser sends the last id when it connects again.
- *
- * @param {Pick<import('troupe').RunHandle, 'status' | 'stream'>} run
- * @param {import('troupe').RunStreamOptions} options
- */
-async function* events(run, options) {
-  if (await run.status())
-    for await (const entry of run.stream(options)) yield `id: ${entry.offset}\ndata: ${JSON.stringify(entry)}\n\n`
-  yield `event: end\ndata: ${(await run.status())?.state ?? 'not found'}\n\n`
 }

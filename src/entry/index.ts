@@ -193,6 +193,7 @@ export type {
   ScheduleTime,
   Weekday,
 } from '../api/message/schedule/schedule.ts'
+export type { SignalledWorkflow, SignalRun } from '../api/message/signal-run.ts'
 export type {
   DeleteGroupOptions,
   PatternSubscribeOptions,
@@ -245,7 +246,6 @@ export type {
   TroupeWith,
   WithoutOptions,
 } from '../api/runtime/troupe-with.ts'
-export type { SignalledWorkflow, SignalRun } from '../api/message/signal-run.ts'
 export type { Transaction } from '../api/transaction/run.ts'
 export type { TransactionScanOptions } from '../api/transaction/scan.ts'
 export type { TenantTransaction } from '../api/transaction/transaction.ts'

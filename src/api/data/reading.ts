@@ -7,7 +7,7 @@ export const READING: unique symbol = Symbol.for('troupe.reading')
 
 export interface Reading {
   /** `ending` is the same for all handles of one Troupe. */
-  readonly parts: TimePorts & { readonly ending: AbortSignal }
+  readonly parts: TimePorts & { readonly ending: AbortSignal; readonly retired?: AbortSignal }
   /** The kind and the name of the dataset. */
   readonly name: string
   /** The object that decides which values the handle makes of stored bytes, if there is one. */

@@ -3,7 +3,6 @@
  * acknowledgement.
  */
 
-import type { SignalCall } from './signal-run.ts'
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { FLOW_HEADER, type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
@@ -21,6 +20,7 @@ import { isLostResult, lostResult } from './lost-result.ts'
 import { checkDueInTime, outgoingMessage, outgoingRecord, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
+import type { SignalCall } from './signal-run.ts'
 import type { PublishOptions, TopicDefinition } from './topic.ts'
 
 const RESULT_OPTIONS: ReadonlySet<string> = new Set(['retention'])
@@ -29,7 +29,10 @@ const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 const REQUESTED_KEEP_MS: Millis = 60_000
 
 type Pending = Effect | Promise<Effect>
-export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer' | 'definitions' | 'log' | 'signalEffect'>
+export type EffectParts = Pick<
+  MessageParts,
+  'codec' | 'clock' | 'driver' | 'trimmer' | 'definitions' | 'log' | 'signalEffect'
+>
 
 /** Throws for a key that transactions and handlers cannot use. */
 export function checkEntry(map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string): void {

@@ -5,6 +5,8 @@ import { required } from '../../base/assert.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { offsetsText, readOffsets } from '../../base/event-stream.ts'
 import type { KeyRange } from '../../contract/contract.ts'
+import type { Reading } from '../data/reading.ts'
+import type { MessageParts } from './parts.ts'
 import type { TroupeTopic } from './topic.ts'
 
 /** The calls of a topic that a stream uses. */
@@ -40,6 +42,15 @@ export interface Follower {
    * @param isShared whether other clients get the same item, so that this one must not change it
    */
   send(item: object, id: string | undefined, shown: () => unknown, isShared?: boolean): Promise<void> | undefined
+}
+
+/** The position after the last event of a source that has an end. */
+export const END = 'end'
+
+/** The reading of an entity or a run, which knows how to follow its source. */
+export interface OwnReading extends Reading {
+  readonly parts: MessageParts
+  follow(client: Follower): Promise<void>
 }
 
 export async function followTopic(topic: FollowedTopic, client: Follower, { from }: FollowOptions): Promise<void> {

@@ -1,6 +1,5 @@
 /** The parts that all handles of queues and topics share. */
 
-import type { SignalEffect } from './signal-run.ts'
 import type { BytePool } from '../../base/binary/byte-pool.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
@@ -21,6 +20,7 @@ import type { WriteQueues } from '../data/map/write-queue.ts'
 import type { Activity } from './activity.ts'
 import type { Around } from './around.ts'
 import type { HistoryOption, HistoryTopics } from './history.ts'
+import type { SignalEffect } from './signal-run.ts'
 import type { Solitude } from './solitude.ts'
 import type { WorkerProblems } from './worker-problems.ts'
 
@@ -70,6 +70,8 @@ export interface MessageParts extends TimePorts {
   readonly random: Random
   /** Aborts when the Troupe ends. The reason is a `CLOSED` error if the application closed it. */
   readonly ending: AbortSignal
+  /** Aborts when `retire` has given its notice, so that the streams of browsers let their server close. */
+  readonly retired?: AbortSignal
   /** The workers that have not ended. The Troupe drains and closes them together with itself. */
   readonly workers: Set<Working>
   /** Notes that a call waits for a job of a queue, until the returned function is called. */

@@ -1,4 +1,3 @@
-import { signalEffect } from '../workflow/call/committed-signal.ts'
 import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { BytePool } from '../../base/binary/byte-pool.ts'
 import { checkedDuration, type Duration } from '../../base/duration.ts'
@@ -78,6 +77,7 @@ import {
   transactForTenant,
   type Use,
 } from '../transaction/transaction.ts'
+import { signalEffect } from '../workflow/call/committed-signal.ts'
 import { Workflows, workflowCalls } from '../workflow/call/workflows.ts'
 import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import { type ActorParts, createActorParts } from './actor-parts.ts'
@@ -149,6 +149,7 @@ class OpenTroupe implements Troupe {
   #isShared = false
   readonly #health: HealthChecks
   readonly #metrics: Metrics
+  readonly #retired = new AbortController()
   /** The entities of this program, created when they are needed. */
   #entities: Entities | undefined
   #entitiesByName: EntitiesByName | undefined
@@ -186,6 +187,7 @@ class OpenTroupe implements Troupe {
       writes: new WriteQueues(),
       sends: new WriteQueues(),
       ending: this.signal,
+      retired: this.#retired.signal,
       workers: this.#ending.workers,
       requesting: this.#ending.requesting,
       mismatches: new Map(),
@@ -438,7 +440,8 @@ class OpenTroupe implements Troupe {
   }
 
   async retire(options: RetireOptions = NO_OPTIONS): Promise<void> {
-    return outside(this.#parts, () => this.#health.retire(options))
+    await outside(this.#parts, () => this.#health.retire(options))
+    this.#retired.abort()
   }
 
   async drain(options: DrainOptions = NO_OPTIONS): Promise<void> {

@@ -1,6 +1,5 @@
 /** One run of a transaction's function: it remembers the reads, collects the changes, and commits them. */
 
-import type { SignalCall, SignalRun } from '../message/signal-run.ts'
 import { defined, invalidArgument } from '../../base/argument.ts'
 import { NO_BYTES } from '../../base/binary/bytes.ts'
 import type { Duration } from '../../base/duration.ts'
@@ -35,6 +34,7 @@ import { checkEntry, EffectBuffer, entryName } from '../message/effects.ts'
 import type { MessageParts } from '../message/parts.ts'
 import type { QueueDefinition, SendOptions } from '../message/queue.ts'
 import { isKeyConflict, tracedEffects } from '../message/settlement.ts'
+import type { SignalCall, SignalRun } from '../message/signal-run.ts'
 import type { PublishOptions, TopicDefinition } from '../message/topic.ts'
 import { type Scan, Scans, scanOf, type TransactionScanOptions } from './scan.ts'
 
@@ -78,7 +78,7 @@ export interface Transaction {
 }
 
 export type TransactionParts = HandleParts &
-  Pick<MessageParts, 'tracer' | 'random' | 'definitions'> & { readonly updates: UpdateQueues }
+  Pick<MessageParts, 'tracer' | 'random' | 'definitions' | 'signalEffect'> & { readonly updates: UpdateQueues }
 
 /** The parts of a transaction that all its runs share. */
 export interface TransactionCall {

@@ -1,22 +1,43 @@
 /** The sources and options of a stream of server-sent events. */
 
-import type { FollowedMap, FollowedTopic } from '../../api/message/follow.ts'
+import { READING } from '../../api/data/reading.ts'
+import type { EntityState } from '../../api/entity/call/follow.ts'
+import type { FollowedMap, FollowedTopic, OwnReading } from '../../api/message/follow.ts'
 import type { TopicRecord } from '../../api/message/topic.ts'
+import type { RunEnd } from '../../api/workflow/call/follow.ts'
+import type { RunStreamEntry } from '../../api/workflow/definition/handle.ts'
 import { badArgument, checkChoice, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { checkedWholeDuration, type Duration } from '../../base/duration.ts'
 import { LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
 import type { KeyRange } from '../../contract/contract.ts'
 
-/** The handle of a topic or a map, as `troupe.topic` and `troupe.map` return it. */
-export type Followable = FollowedTopic | FollowedMap
+/** The handle of an entity, as `troupe.entity` returns it. */
+export interface FollowedEntity {
+  /** Tells the handle from others. */
+  with(options: never): object
+}
 
-/** A record of the topic, or a change of the map. */
-export type ItemOf<Source> =
-  Source extends FollowedTopic<infer Value>
-    ? TopicRecord<Value>
-    : Source extends FollowedMap<infer Change>
-      ? Change
-      : never
+/** The handle of a run, as `start` and `run` of a workflow return it. */
+export interface FollowedRun<Result = unknown> {
+  /** The id of the run. */
+  readonly id: string
+  /** Waits for the end of the run. */
+  result(): Promise<Result>
+}
+
+/** The handle of a topic, a map, an entity or a run. */
+export type Followable = FollowedTopic | FollowedMap | FollowedEntity | FollowedRun
+
+/** A state of the entity, an entry or the end of the run, a record of the topic, or a change of the map. */
+export type ItemOf<Source> = Source extends FollowedEntity
+  ? EntityState
+  : Source extends FollowedRun<infer Result>
+    ? RunStreamEntry | RunEnd<Result>
+    : Source extends FollowedTopic<infer Value>
+      ? TopicRecord<Value>
+      : Source extends FollowedMap<infer Change>
+        ? Change
+        : never
 
 /** An event for the client. */
 export interface ServerEvent {
@@ -31,12 +52,12 @@ export interface EventOptions<Source extends Followable = Followable> {
   /** For a topic: where a client without a position begins. Default `'latest'`. */
   readonly from?: Source extends FollowedTopic ? 'earliest' | 'latest' : never
   /** For a map: sends only changes of keys with this prefix. */
-  readonly prefix?: Source extends FollowedTopic ? never : string
+  readonly prefix?: Source extends FollowedMap ? string : never
   /** For a map: sends only changes of keys from `from` (included) to `until` (excluded). */
-  readonly range?: Source extends FollowedTopic ? never : Partial<KeyRange>
+  readonly range?: Source extends FollowedMap ? Partial<KeyRange> : never
   /**
-   * Makes the event for a record or change, or returns undefined to leave it out. Default: the JSON of a record's value,
-   * or of a change's `type`, `key`, `value` and `revision`.
+   * Makes the event for an item, or returns undefined to leave it out. Default: the JSON of a record's value, of an
+   * entity's state, of a change's `type`, `key`, `value` and `revision`, or of a run's item without the text of its error.
    */
   readonly toEvent?: (item: ItemOf<Source>) => ServerEvent | undefined | Promise<ServerEvent | undefined>
   /** The time between two comments that keep proxies from closing the connection. Default `'15s'`. */
@@ -50,6 +71,7 @@ export interface EventOptions<Source extends Followable = Followable> {
 }
 
 const COMMON = ['toEvent', 'heartbeatInterval', 'retry', 'signal', 'onError']
+const OWN_OPTIONS: ReadonlySet<string> = new Set(COMMON)
 const TOPIC_OPTIONS: ReadonlySet<string> = new Set([...COMMON, 'from'])
 const MAP_OPTIONS: ReadonlySet<string> = new Set([...COMMON, 'prefix', 'range'])
 
@@ -57,13 +79,24 @@ export function isTopic(source: Followable): source is FollowedTopic {
   return 'subscribe' in source
 }
 
+/** Returns undefined unless the source is an entity or a run. */
+export function ownReadingOf(source: object): OwnReading | undefined {
+  const reading = Reflect.get(source, READING)?.(source)
+  return reading?.follow && reading
+}
+
 export function checkStream(source: Followable, options: EventOptions): void {
-  if (typeof source !== 'object' || source === null || !(isTopic(source) || 'watch' in source)) {
-    throw badArgument('source', 'the handle of a topic or of a map that has `watch`', source, {
-      remedy: 'pass `troupe.topic(definition)` or `troupe.map(definition)`',
+  if (
+    typeof source !== 'object' ||
+    source === null ||
+    !(ownReadingOf(source) || isTopic(source) || 'watch' in source)
+  ) {
+    throw badArgument('source', 'the handle of a topic, an entity, a run, or a map that has `watch`', source, {
+      remedy: 'pass `troupe.topic(definition)`, `troupe.entity(definition, id)` or another handle',
     })
   }
-  if (isTopic(source)) refuseUnknownOptions('the stream of a topic', options, TOPIC_OPTIONS)
+  if (ownReadingOf(source) !== undefined) refuseUnknownOptions('the stream of an entity or a run', options, OWN_OPTIONS)
+  else if (isTopic(source)) refuseUnknownOptions('the stream of a topic', options, TOPIC_OPTIONS)
   else refuseUnknownOptions('the stream of a map', options, MAP_OPTIONS)
   const { from, signal } = options
   if (from !== undefined) checkChoice('from', from, ['earliest', 'latest'])

@@ -24,12 +24,13 @@ export type EventReply =
 const LOOK_MS: Millis = 250
 
 /**
- * Answers a request with the records of a topic, or the changes of a map, as server-sent events. A client that connects
- * again to the same address continues after the last id that it got, also in another process. Otherwise it first gets the event `reset`.
+ * Answers a request with server-sent events: the records of a topic, the changes of a map, the states of an entity, or
+ * the stream and the end of a run. A client that connects again to the same address continues after the last id that it
+ * got, also in another process. Otherwise it first gets the event `reset`, or an entity's present state.
  *
- * Resolves when the client has left, the server closes, or the Troupe drains. Rejects only before the response has begun.
+ * Resolves when the client has left, the server closes, the Troupe retires or drains, or the run has ended. Rejects only before the response has begun.
  *
- * @throws TroupeError `INVALID_ARGUMENT`, or `UNSUPPORTED` if the driver has no topics or watches
+ * @throws TroupeError `INVALID_ARGUMENT`, `NOT_FOUND` for an unknown run, or `UNSUPPORTED` if the driver has no topics or watches
  * @example
  * await serveEvents(troupe.map(defineMap('orders')), response, { prefix: 'ann/' })
  */
@@ -46,7 +47,7 @@ export async function serveEvents(source: Followable, response: EventReply, opti
     throw badArgument('response', 'a response of Node, Express or Fastify that has not begun', response)
   }
   const { req: request } = body
-  const begin = (): void => {
+  const begin = (status: number): void => {
     reply?.hijack()
     // The timeout of a framework may have answered meanwhile.
     if (body.headersSent) return
@@ -54,14 +55,14 @@ export async function serveEvents(source: Followable, response: EventReply, opti
       if (value !== undefined) body.setHeader(name, value)
     }
     // A client that kept the connection would come back to a server that is closing.
-    body.writeHead(200, { ...EVENT_STREAM_HEADERS, ...(request.httpVersionMajor === 1 && { connection: 'close' }) })
+    body.writeHead(status, { ...EVENT_STREAM_HEADERS, ...(request.httpVersionMajor === 1 && { connection: 'close' }) })
   }
   const isOver = request.method === 'HEAD' || body.destroyed || request.socket.destroyed
   const signal = isOver ? AbortSignal.abort() : closingOf(request)
   const lastId = String(request.headers['last-event-id'] ?? '')
   // The routers of Express cut their own path out of `url`.
   const address = String(Reflect.get(request, 'originalUrl') ?? request.url)
-  await new EventStream({ body, lastId, address, signal, begin }, options).run(source)
+  await new EventStream(source, { body, lastId, address, signal, begin }, options).run()
 }
 
 /**
@@ -89,9 +90,10 @@ export async function eventsResponse(
   const lastId = request.headers.get('last-event-id') ?? ''
   const signal = request.method === 'HEAD' ? AbortSignal.abort() : request.signal
   const address = request.url.replace(/^\w+:\/\/[^/]*/, '')
-  await new Promise<void>((begin, reject) => {
-    new EventStream({ body, lastId, address, signal, begin }, options).run(source).catch(reject)
+  const status = await new Promise<number>((begin, reject) => {
+    new EventStream(source, { body, lastId, address, signal, begin }, options).run().catch(reject)
   })
+  if (status === 204) return new Response(null, { status })
   const chunks = body[Symbol.asyncIterator]()
   const stream = new ReadableStream<Uint8Array>({
     pull: async (controller) => {
@@ -102,7 +104,9 @@ export async function eventsResponse(
     },
     cancel: () => void body.destroy(),
   })
-  return new Response(stream, { headers: EVENT_STREAM_HEADERS })
+  // As in `serveEvents`, the connection must end with the stream. Only requests of HTTP/1 have the header `host`.
+  const closing = request.headers.has('host') && { connection: 'close' }
+  return new Response(stream, { headers: { ...EVENT_STREAM_HEADERS, ...closing } })
 }
 
 /**

@@ -1,7 +1,15 @@
 /** Writes the events of one client, no faster than the client reads them. */
 
 import { PARTS } from '../../api/data/map/map-handle.ts'
-import { type Follower, followMap, followTopic, type ResetReason } from '../../api/message/follow.ts'
+import { READING, type Reading } from '../../api/data/reading.ts'
+import {
+  END,
+  type FollowedMap,
+  type Follower,
+  followMap,
+  followTopic,
+  type ResetReason,
+} from '../../api/message/follow.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { eventText } from '../../base/event-stream.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
@@ -10,7 +18,7 @@ import { orAborted } from '../../call/pause.ts'
 import { followWithIds, streamIds } from '../../platform/system/stream-ids.ts'
 import { warnerOf } from '../warn.ts'
 import { type EventMaker, eventMaker, type Made } from './event-text.ts'
-import { type EventOptions, type Followable, isTopic, timesOf } from './options.ts'
+import { type EventOptions, type Followable, isTopic, ownReadingOf, timesOf } from './options.ts'
 
 /** A client that accepts no data for this long is disconnected. */
 const STALL_MS: Millis = 60_000
@@ -33,13 +41,14 @@ export interface Connection {
   readonly address: string
   /** Ends the stream when it aborts. */
   readonly signal: AbortSignal | undefined
-  /** Sends the status and the headers. */
-  begin(): void
+  /** Sends the status and the headers. After 204, a browser does not connect again. */
+  begin(status: 200 | 204): void
 }
 
 export class EventStream implements Follower {
   readonly lastId: string
   readonly signal: AbortSignal
+  readonly #source: Followable
   readonly #connection: Connection
   readonly #options: EventOptions
   readonly #over: JoinedSignal
@@ -54,11 +63,13 @@ export class EventStream implements Follower {
   /** The position after events that were left out. The next heartbeat sends it. */
   #unsentId: string | undefined
 
-  constructor(connection: Connection, options: EventOptions) {
+  constructor(source: Followable, connection: Connection, options: EventOptions) {
+    this.#source = source
     this.#connection = connection
     this.#options = options
     this.#report = options.onError ?? warn
-    this.#over = new JoinedSignal([connection.signal, options.signal])
+    const parts: Reading['parts'] | undefined = Reflect.get(source, READING)?.(source).parts
+    this.#over = new JoinedSignal([connection.signal, options.signal, parts?.retired, parts?.ending])
     this.lastId = connection.lastId
     this.signal = this.#over.signal
     this.#make = eventMaker(options.toEvent, this.signal)
@@ -66,14 +77,19 @@ export class EventStream implements Follower {
   }
 
   /** Resolves when the stream has ended. Rejects only before the response has begun, for a failure that would recur. */
-  async run(source: Followable): Promise<void> {
+  async run(): Promise<void> {
+    const source = this.#source
+    const own = ownReadingOf(source)
     // A watch waits for the end of an outage, and a proxy would answer with an error meanwhile.
     const late = setTimeout(() => this.open(), DEFAULT_TIMEOUT_MS).unref()
     try {
-      const stream = [Reflect.get(source, 'name'), this.#options.prefix, this.#options.range, this.#connection.address]
-      const ids = await streamIds(Reflect.get(source, PARTS)?.(source), stream, this.signal)
+      const name = own?.name ?? Reflect.get(source, 'name')
+      const stream = [name, this.#options.prefix, this.#options.range, this.#connection.address]
+      const ids = await streamIds(own?.parts ?? Reflect.get(source, PARTS)?.(source), stream, this.signal)
+      if (ids.positionOf(this.lastId) === END) return this.#dismiss()
       const follow = (to: Follower): Promise<void> =>
-        isTopic(source) ? followTopic(source, to, this.#options) : followMap(source, to, this.#options)
+        own?.follow(to) ??
+        (isTopic(source) ? followTopic(source, to, this.#options) : followMap(source as FollowedMap, to, this.#options))
       await followWithIds({ handle: source, keys: [this.#options.prefix, this.#options.range], follow }, this, ids)
     } catch (error) {
       if (this.signal.aborted || isTroupeError(error, 'CLOSED')) return this.#end()
@@ -94,7 +110,7 @@ export class EventStream implements Follower {
   open(): void {
     if (this.#heartbeat !== undefined) return
     const { heartbeatMs, retryMs } = timesOf(this.#options)
-    this.#connection.begin()
+    this.#connection.begin(200)
     this.#heartbeat = setInterval(() => this.#beat(), heartbeatMs).unref()
     this.#write(`retry: ${retryMs}\n\n`)
   }
@@ -145,6 +161,15 @@ export class EventStream implements Follower {
         resolve()
       })
     })
+  }
+
+  /** Answers a client that has had the last event. */
+  #dismiss(): void {
+    if (this.#heartbeat === undefined) {
+      this.#over.abort(undefined)
+      this.#connection.begin(204)
+      this.#connection.body.end()
+    } else this.#end()
   }
 
   #end(): void {

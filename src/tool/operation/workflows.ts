@@ -106,7 +106,11 @@ export const SHOW_RUN: Operation<OnRun & { readonly workflow: string }, object, 
 
 export const START_RUN: Operation<OnWorkflow, Starting, Promise<RunHandle>, WithValue> = {
   summary: 'start a run, and show its id',
-  fields: { id: NEW_ID, label: labels('A label of the new run'), priority: optionalInteger('0 (default) to 9. Higher ones pass the limits of the workflow first.', 0, 9) },
+  fields: {
+    id: NEW_ID,
+    label: labels('A label of the new run'),
+    priority: optionalInteger('0 (default) to 9. Higher ones pass the limits of the workflow first.', 0, 9),
+  },
   call: ({ workflow }, { value, label, ...options }) => workflow.start(value, { ...options, labels: label }),
 }
 

@@ -235,9 +235,9 @@ type Doings<Handle> = { readonly [Name in keyof CallsOf<Handle>]: (actor: Actor,
 
 /**
  * Generators for the calls on a handler's context. The method `idempotencyKey` is left out, because it only computes a
- * text.
+ * text. So is `signalRun`, which is an `emit` for the engine.
  */
-const CONTEXT: Doings<Omit<HandlerContext, 'idempotencyKey'>> = {
+const CONTEXT: Doings<Omit<HandlerContext, 'idempotencyKey' | 'signalRun'>> = {
   // Use one definition of each queue: handlers run at the same time, so with several definitions the order of the
   // queue's rules would be random.
   emit: (actor, { emit }) => emit(actor.pick(...EVERYTHING.queues), contentOf(actor), actor.some(EMITTED)),

@@ -5,9 +5,13 @@ import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, callOf, checkedCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
+import { READING } from '../../data/reading.ts'
+import type { OwnReading } from '../../message/follow.ts'
+import type { MessageParts } from '../../message/parts.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../definition/entity.ts'
 import type { DueTimer, Order, Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
+import { EntityFollowing } from './follow.ts'
 
 /** The type of any handle. The real type of a handle follows from the entity's definition. */
 export type AnyHandle = EntityHandle<EntityHandlers<never>, EntityHandlers<never>>
@@ -63,6 +67,10 @@ class Handle {
     return new this.#maker(this.#maker, this.#caller, { id: this.#id, run: this.#run, options: call })
   }
 
+  static idOf(handle: Handle): string {
+    return handle.#id
+  }
+
   static send(handle: Handle, handler: string, input: readonly unknown[]): Promise<unknown> {
     return handle.#caller.call({ id: handle.#id, handler, input }, handle.#options, handle.#run)
   }
@@ -72,8 +80,17 @@ class Handle {
  * Returns a function that makes handles of entities. All handles of a definition share one class, so that a handle
  * costs one small object.
  */
-export function handleMaker({ handlers, queries }: EntityDefinition, caller: Caller): HandleMaker {
+export function handleMaker(
+  definition: EntityDefinition,
+  caller: Caller & { readonly parts: MessageParts },
+): HandleMaker {
+  const { handlers, queries } = definition
   class EntityHandles extends Handle {}
+  Reflect.set(EntityHandles.prototype, READING, (handle: Handle): OwnReading => {
+    const [{ parts }, id] = [caller, Handle.idOf(handle)]
+    const follow: OwnReading['follow'] = (client) => new EntityFollowing(parts, definition, id, client).run()
+    return { parts, name: `entity ${definition.map} ${id}`, rules: definition, follow }
+  })
   for (const name of [...Object.keys(handlers), ...Object.keys(queries)]) {
     const value = function (this: Handle, ...input: readonly unknown[]): Promise<unknown> {
       return Handle.send(this, name, input)

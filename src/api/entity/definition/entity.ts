@@ -1,4 +1,3 @@
-import type { SignalRun } from '../../message/signal-run.ts'
 import type { Duration } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ExpiryOptions } from '../../../contract/contract.ts'
@@ -6,6 +5,7 @@ import type { MapDefinition } from '../../data/map/map.ts'
 import type { ValuesOption } from '../../data/values.ts'
 import type { FailureRecord } from '../../message/failure-record.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
+import type { SignalRun } from '../../message/signal-run.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
 
 /**

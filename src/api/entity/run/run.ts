@@ -1,6 +1,5 @@
 /** One run of a handler: its `self`, which collects all changes until the handler returns. */
 
-import type { SignalCall } from '../../message/signal-run.ts'
 import { badArgument, invalidArgument, refuseUnknownOptions, unknownName } from '../../../base/argument.ts'
 import { checkedCron } from '../../../base/calendar/cron.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
@@ -15,6 +14,7 @@ import type { MapDefinition } from '../../data/map/map.ts'
 import { EffectBuffer, type EffectParts, idempotencyKeyOf } from '../../message/effects.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
+import type { SignalCall } from '../../message/signal-run.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers, EntitySelf, TimerOptions } from '../definition/entity.ts'
 import { argumentsFor } from '../state/copy.ts'

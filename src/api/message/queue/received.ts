@@ -1,6 +1,5 @@
 /** A message that the application settles itself, with the time limit of its attempt. */
 
-import type { SignalCall } from '../signal-run.ts'
 import { checkFunction } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
@@ -18,6 +17,7 @@ import type { MessageParts, Working } from '../parts.ts'
 import type { QueueDefinition, QueueMessage } from '../queue.ts'
 import { decideFor } from '../retry.ts'
 import { commit, failed, hold, progress, settleReliably, tracedEffects } from '../settlement.ts'
+import type { SignalCall } from '../signal-run.ts'
 import { slowDownOf } from '../slow-down.ts'
 import { attemptTimeout, overrunError } from '../worker/attempt-limit.ts'
 import { RetryingConsumer } from '../worker/retrying-consumer.ts'

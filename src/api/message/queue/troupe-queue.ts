@@ -44,7 +44,9 @@ export interface AcknowledgeOptions extends CallOptions<Duration> {
    * Adds a result, messages, records and changes of maps, which take effect together with the acknowledgement, or not
    * at all. The function must not be asynchronous. After `CONFLICT` or `FULL` you still have the message.
    */
-  readonly effects?: (context: Pick<HandlerContext, 'emit' | 'set' | 'delete' | 'publish' | 'signalRun' | 'result'>) => void
+  readonly effects?: (
+    context: Pick<HandlerContext, 'emit' | 'set' | 'delete' | 'publish' | 'signalRun' | 'result'>,
+  ) => void
 }
 
 /** Options of `queue.receive`. */

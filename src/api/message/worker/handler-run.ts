@@ -1,6 +1,5 @@
 /** The run of a handler: its message, and what the handler can do with it. */
 
-import type { SignalCall } from '../signal-run.ts'
 import { badArgument, invalidArgument } from '../../../base/argument.ts'
 import { type Headers, ORIGIN_HEADER } from '../../../base/binary/headers.ts'
 import type { Place } from '../../../base/collection/linked-list.ts'
@@ -35,6 +34,7 @@ import {
   settleReliably,
   tracedEffects,
 } from '../settlement.ts'
+import type { SignalCall } from '../signal-run.ts'
 import type { Permit } from '../solitude.ts'
 import { overrunError } from './attempt-limit.ts'
 import type { BatchContext, HandlerContext } from './handler.ts'

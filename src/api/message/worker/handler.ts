@@ -1,6 +1,5 @@
 /** Declares the handlers of messages, and the context that they get. */
 
-import type { SignalRun } from '../signal-run.ts'
 import type { Duration } from '../../../base/duration.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { ExpiryOptions } from '../../../contract/contract.ts'
@@ -8,6 +7,7 @@ import type { MapDefinition } from '../../data/map/map.ts'
 import type { FailureRecord } from '../failure-record.ts'
 import type { ChildOutcome } from '../flow.ts'
 import type { QueueDefinition, QueueMessage, SendOptions } from '../queue.ts'
+import type { SignalRun } from '../signal-run.ts'
 import type { PublishOptions, TopicDefinition } from '../topic.ts'
 
 /**

@@ -66,6 +66,10 @@ export class Commander {
     this.#posted = parts.driver.maps.getWithin && new PostedCommands(this)
   }
 
+  get parts(): WorkflowParts {
+    return this.#parts
+  }
+
   get log(): WorkflowParts['log'] {
     return this.#parts.log
   }

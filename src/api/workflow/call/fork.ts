@@ -54,7 +54,9 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
     { type: 'fork', origin: store.values.encode(wanted.origin, 'the origin') },
   ] as const
   const own = copied.map((record) =>
-    record.type === 'start' ? { ...record, firstNonce: fresh.nonce, priority: wanted.priority ?? record.priority } : record,
+    record.type === 'start'
+      ? { ...record, firstNonce: fresh.nonce, priority: wanted.priority ?? record.priority }
+      : record,
   )
   const all = [...own, ...marks.map((mark) => recordOf(mark, fresh.startedAt))]
   const large = copied.flatMap((record) => largeOf(record) ?? [])

@@ -9,7 +9,9 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { CALL_OPTIONS, type Checked, callOf, checkedCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
+import { READING } from '../../data/reading.ts'
 import { isPromise } from '../../data/waiting.ts'
+import type { OwnReading } from '../../message/follow.ts'
 import type {
   ForkOptions,
   RunEvent,
@@ -34,6 +36,7 @@ import type { RequestKind } from '../replay/requests.ts'
 import { validSignal } from '../run/checked.ts'
 import type { Commander } from './commander.ts'
 import { deleteRun } from './delete.ts'
+import { followRun } from './follow.ts'
 import { fork } from './fork.ts'
 import { eventsOf, readRun, statusOf } from './inspect.ts'
 import { readStream } from './stream.ts'
@@ -209,6 +212,11 @@ class WorkflowRunHandle implements RunHandle {
     publicCalls(WorkflowRunHandle.prototype, {
       handler: ['result', 'update', 'query'],
       log: (self) => self.#commander.log,
+    })
+    Reflect.set(WorkflowRunHandle.prototype, READING, (self: WorkflowRunHandle): OwnReading => {
+      const { parts, store } = self.#commander
+      const follow: OwnReading['follow'] = (client) => followRun(self.#commander, self.id, client)
+      return { parts, name: `run ${store.workflow} ${self.id}`, rules: undefined, follow }
     })
   }
 

@@ -1,11 +1,8 @@
 /** Takes the messages of a workflow: starts runs, brings commands to their owners, and serves the gates. */
 
-import { hasLimits } from '../run/activation.ts'
-import { isTroupeError } from '../../../base/error.ts'
-import { headersOfSignal, SIGNAL_NAME_HEADER } from './committed-signal.ts'
-import { isStartWaiting } from './waiting-starts.ts'
 import { withJitter } from '../../../base/backoff.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { FIRING_HEADER } from '../../../contract/model/rules.ts'
@@ -19,16 +16,28 @@ import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { End } from '../history/changes.ts'
 import { notFound } from '../history/commands.ts'
 import { type Head, hasEnded, type Parent } from '../history/head.ts'
-import { alarmDelay, type Command, DELAYED_MS, emit, leaving, type Mail, mailOf, type SentSignal } from '../history/mail.ts'
+import {
+  alarmDelay,
+  type Command,
+  DELAYED_MS,
+  emit,
+  leaving,
+  type Mail,
+  mailOf,
+  type SentSignal,
+} from '../history/mail.ts'
 import { callTitle, parseCall } from '../history/record.ts'
 import { endOf, READING_MS, RunStore } from '../history/store.ts'
 import { derived } from '../history/values.ts'
 import { LargeValues } from '../large/values.ts'
 import { Gate, stalledGates } from '../owner/gate.ts'
+import { hasLimits } from '../run/activation.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
+import { headersOfSignal, SIGNAL_NAME_HEADER } from './committed-signal.ts'
 import { deliverOutcomes } from './outcomes.ts'
 import { retryChild } from './retry.ts'
+import { isStartWaiting } from './waiting-starts.ts'
 
 const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
 const TICK_EVERY_MS: Millis = 5000
@@ -80,7 +89,8 @@ export class MailWorker {
       const { values } = this.#commander.store
       const signal = { name, value: values.encode(value, `signal '${name}'`), number: derived(key, id, sentAt) }
       checkRunId(key)
-      return void (await this.#commander.tellOwner(key, { type: 'signal', signal, isUnchecked: true }, NO_OPTIONS))
+      await this.#commander.tellOwner(key, { type: 'signal', signal, isUnchecked: true }, NO_OPTIONS)
+      return
     }
     const run = headers[FIRING_HEADER] ?? (key || id)
     checkRunId(run)
@@ -205,7 +215,10 @@ export class MailWorker {
         message,
       })
     } else if (command.type === 'start' && command.parent === undefined)
-      context.emit(this.#definition.queue, this.#commander.store.values.decode(command.input), { key: id, priority: command.priority ?? 0 })
+      context.emit(this.#definition.queue, this.#commander.store.values.decode(command.input), {
+        key: id,
+        priority: command.priority ?? 0,
+      })
     else report(command.parent, this.#failureOf(error), context)
   }
 

@@ -1,12 +1,12 @@
 /** Finds the starts that wait in queues. Children and messages become runs only when a program takes them. */
 
-import { SIGNAL_NAME_HEADER } from './committed-signal.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ifSupported } from '../../../contract/errors.ts'
 import { startsOf } from '../definition/define.ts'
 import { type Mail, mailOf } from '../history/mail.ts'
 import { RunStore } from '../history/store.ts'
 import type { WorkflowParts } from '../run/host.ts'
+import { SIGNAL_NAME_HEADER } from './committed-signal.ts'
 
 const QUEUE = /^troupe\/workflow\/(?:start|mail)\/([^@]+)/
 /** The most messages that a count reads. The starts of children share their queue with timers and commands. */

@@ -2,7 +2,7 @@
 
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
-import type { OutgoingMessage, TransactionEffect } from '../../../contract/contract.ts'
+import type { Effect, OutgoingMessage } from '../../../contract/contract.ts'
 import { outgoingMessage } from '../../message/outgoing.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
 import type { HandlerContext } from '../../message/worker/handler.ts'
@@ -184,7 +184,7 @@ export class Post {
     this.#codec = codec
   }
 
-  effectOf({ workflow, key, mail, delay = 0 }: Letter, isLoose = true): TransactionEffect {
+  effectOf({ workflow, key, mail, delay = 0 }: Letter, isLoose = true): Extract<Effect, { type: 'send' }> {
     const queue = this.#queues.get(workflow) ?? mailOf(workflow)
     this.#queues.set(workflow, queue)
     const options = { key, delay, priority: priorityOf(key, mail) }

@@ -180,8 +180,12 @@ export class Gate {
       left -= length * cost
       const front = Array.from({ length }, async (_, at) => {
         const own = line.first + at
-        const number = urgent === undefined ? own : await this.#read<number>(LINES.name, this.#entry(own, urgent.priority))
-        return { number, candidate: number === undefined || gaps.has(number) ? undefined : await this.#candidateAt(number) }
+        const number =
+          urgent === undefined ? own : await this.#read<number>(LINES.name, this.#entry(own, urgent.priority))
+        return {
+          number,
+          candidate: number === undefined || gaps.has(number) ? undefined : await this.#candidateAt(number),
+        }
       })
       for (const { number, candidate } of await Promise.all(front)) {
         if (candidate !== undefined && !(await this.#admit(state, candidate))) return

@@ -457,7 +457,7 @@ class Context implements UndoContext {
   }
 
   get signalRun(): Transaction['signalRun'] {
-    return this.#asEffect(this.#transaction.signalRun)
+    return this.#asEffect(this.#transaction.signalRun) as Transaction['signalRun']
   }
 
   get publish(): Transaction['publish'] {

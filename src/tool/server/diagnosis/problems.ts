@@ -142,7 +142,7 @@ function workflowQueueProblems(queue: NamedQueueStats): readonly Found[] {
     warn('WORKFLOW_QUEUE_PAUSED', `has a paused queue, so its ${held} wait. Run \`troupe queue resume ${name}\`.`)
   if (hasStarts && dead > 0) {
     const remedy = `See why with \`troupe queue peek ${name} --state dead\`, then redrive or purge them.`
-    warn('STARTS_REFUSED', `has ${counted(dead, 'refused start or signal', 'refused starts or signals')} among its dead letters. ${remedy}`)
+    warn('STARTS_REFUSED', `has ${counted(dead, 'dead letter')} from refused starts or signals. ${remedy}`)
   }
   return found
 }

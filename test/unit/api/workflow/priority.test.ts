@@ -83,6 +83,9 @@ test('a line that one commit cannot admit keeps its order, and admits each ticke
 
 test.each([-1, 10, 0.5, '1'])('a start refuses the priority %j', async (priority) => {
   const workflow = limited({})
-  const started = stage.open(workflow).workflow(workflow).start('a', { priority: priority as number })
+  const started = stage
+    .open(workflow)
+    .workflow(workflow)
+    .start('a', { priority: priority as number })
   await expect(started).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
 })

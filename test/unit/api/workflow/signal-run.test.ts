@@ -21,7 +21,11 @@ const order = defineWorkflow(
   { signals: { paid: z.string().transform(Number) } },
 )
 const pay = (troupe: Troupe, id: string, ...amounts: string[]): Promise<void> =>
-  stage.tell(troupe.transaction((t) => amounts.forEach((amount) => void t.signalRun(order, id, 'paid', amount))))
+  stage.tell(
+    troupe.transaction((t) => {
+      for (const amount of amounts) t.signalRun(order, id, 'paid', amount)
+    }),
+  )
 const deadLetters = (troupe: Troupe) => stage.world.until(all(troupe.queue(order.queue).peek({ state: 'dead' })))
 
 test('a transaction, a handler, an entity and a step each signal a run once', async () => {

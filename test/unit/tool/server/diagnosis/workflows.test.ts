@@ -88,7 +88,9 @@ test('starts that wait for a program, refused starts and a paused queue are prob
   for (const input of [1, 2]) await world.until(starts.send(input, { key: 'a' }))
   expect(await problems()).toEqual(["NO_PROGRAM the workflow 'order' has 2 waiting starts"])
   world.open(order)
-  expect(await problems()).toEqual(["STARTS_REFUSED the workflow 'order' has 1 refused start or signal among its dead letters"])
+  expect(await problems()).toEqual([
+    "STARTS_REFUSED the workflow 'order' has 1 dead letter from refused starts or signals",
+  ])
   await world.until(Promise.all([starts.purge('dead'), starts.pause()]))
   expect(await problems()).toEqual(["WORKFLOW_QUEUE_PAUSED the workflow 'order' has a paused queue"])
 })
