@@ -191,11 +191,15 @@ class EndOfCall {
     if (status === '0') return undefined
     if (status !== undefined) return new GrpcError(decodeURIComponent(this.#message), { status: Number(status) })
     const httpStatus = this.#httpStatus
-    return httpStatus === 200
+    // A proxy that has given up may have passed the request on.
+    return httpStatus === 200 || PROXY_FAILURES.includes(Number(httpStatus))
       ? new GrpcError('the connection to etcd was lost', { cause })
       : new GrpcError(`a gRPC server must answer with HTTP status 200, got ${httpStatus}`, { status: UNIMPLEMENTED })
   }
 }
+
+/** The HTTP statuses that gRPC counts as `UNAVAILABLE`. */
+const PROXY_FAILURES: readonly number[] = [429, 502, 503, 504]
 
 /** The `grpc-status` of a method that the server does not have. */
 export const UNIMPLEMENTED = 12

@@ -122,7 +122,7 @@ export class KafkaPublisher {
       throw tooLarge(open.name, publication.bytes, open.batchBytes)
     const { partitions } = open
     const partition = key === undefined ? this.#spread.among(partitions) : partitionOfKey(key, partitions)
-    publication.writer = this.#writer.add(open, partition, publication)
+    publication.leave(this.#writer.add(open, partition, publication))
   }
 }
 
@@ -162,13 +162,19 @@ class Publication implements Outgoing {
   }
 
   /**
-   * Waits until the topic is open. After that, the writer watches the time of the call.
+   * Waits until the topic is open.
    *
    * @param failure why the topic could not be opened so far
    */
   wait(failure: unknown): void {
     this.#timer?.cancel()
     this.#timer = atDeadline(REAL_TIME, this.dueAt, () => this.reject(failure ?? late(this.topic.name)))
+  }
+
+  /** Only the writer knows whether the record has left when the time is over. */
+  leave(writer: PartitionWriter): void {
+    this.#timer?.cancel()
+    this.writer = writer
   }
 
   resolve(published: Published): void {

@@ -11,7 +11,7 @@ import type { CallOptions } from '../../contract/contract.ts'
 import { Calls } from '../shared/calls.ts'
 import { beginningAt } from '../shared/dial.ts'
 import { outcomeUnknown } from '../shared/errors.ts'
-import { FreezeWatch } from '../shared/freeze-watch.ts'
+import { FreezeWatch, THAW_MS } from '../shared/freeze-watch.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { loadPackage, type NatsLogin, type NatsPackage, type NatsServer, openConnection } from './connect.ts'
 import { NatsLink, NoReply } from './link.ts'
@@ -80,6 +80,7 @@ export class NatsClient {
   #package: NatsPackage | undefined
   #server: ServerInfo | undefined
   #isClosed = false
+  #checking: Promise<void> | undefined
   readonly #freezes = new FreezeWatch(this.calls.closing)
   #leftAt: Millis = Number.NEGATIVE_INFINITY
   /** The `host:port` of the server that the next connection avoids. */
@@ -151,9 +152,11 @@ export class NatsClient {
   /** Returns the open connection, or opens one. Tries until the deadline. */
   connect(deadline: Deadline): Promise<NatsLink> {
     if (this.#freezes.hasThawed()) this.#checkLink()
-    if (this.#link?.isOpen === true) return Promise.resolve(this.#link)
+    if (this.#checking === undefined && this.#link?.isOpen === true) return Promise.resolve(this.#link)
     return this.until(deadline, async (signal) => {
-      const link = await retry(REAL_TIME, RETRY, signal, () => orAborted(this.#open(), signal))
+      if (this.#checking !== undefined) await orAborted(this.#checking, signal)
+      const open = this.#link?.isOpen === true ? this.#link : undefined
+      const link = open ?? (await retry(REAL_TIME, RETRY, signal, () => orAborted(this.#open(), signal)))
       // Send nothing in the extra time after a blocked event loop: the deadline may be the end of a lease.
       if (deadline.isOver) throw new TroupeError('TIMEOUT', LATE)
       return link
@@ -207,11 +210,16 @@ export class NatsClient {
     this.calls.throwIfClosed()
   }
 
-  /** Closes a connection that is silent after a freeze. Its requests are then repeated over another one. */
+  /** Closes a connection that is silent after a freeze. New calls wait for the result. */
   #checkLink(): void {
     const connection = this.#link?.connection
     if (connection === undefined) return
-    void this.calls.wait({ timeout: LONGEST_REPLY_MS }, () => connection.flush(), LATE).catch(() => connection.close())
+    this.#checking ??= this.calls
+      .wait({ timeout: THAW_MS }, () => connection.flush(), LATE)
+      .catch(() => connection.close())
+      .finally(() => {
+        this.#checking = undefined
+      })
   }
 
   #open(): Promise<NatsLink> {

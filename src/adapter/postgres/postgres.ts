@@ -215,7 +215,7 @@ function driverOf(parts: PostgresParts, { codec, historyMs, confirmReads, connec
     peers,
     queues,
     queueAdmin: doubting('queueAdmin', new PostgresQueueAdmin(parts)),
-    messages,
+    messages: doubting('messages', messages),
     flows: new PostgresFlows(parts, messages),
     schedules: doubting('schedules', schedules),
     topics,

@@ -15,7 +15,7 @@ import { retry } from '../../call/retry.ts'
 import { missingClient } from '../../contract/errors.ts'
 import type { Calls } from '../shared/calls.ts'
 import { beginningAt, firstThatAnswers } from '../shared/dial.ts'
-import { FreezeWatch } from '../shared/freeze-watch.ts'
+import { FreezeWatch, THAW_MS } from '../shared/freeze-watch.ts'
 import { missedSecret, secretOf } from '../shared/secret.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { connectionOptions, type RabbitmqLogin, shownAddress } from './address.ts'
@@ -26,8 +26,6 @@ import { dialError, textOf } from './refusal.ts'
 export const PAUSES: Pauses = { firstMs: 50, longestMs: 2000 }
 /** How long `close` waits for the orderly end of a connection. */
 const CLOSE_MS: Millis = 1000
-/** How long RabbitMQ may take to answer after a freeze of this process. */
-const THAW_MS: Millis = 3000
 
 /** From this size on, gathered messages leave at once, so that RabbitMQ works while the application sends more. */
 const GATHERED_BYTES = 16 * 1024

@@ -12,7 +12,7 @@ import type { Millis } from '../../base/time.ts'
 import { repeat } from '../../call/pause.ts'
 import type { Calls } from '../shared/calls.ts'
 import { beginningAt, firstThatAnswers } from '../shared/dial.ts'
-import { FreezeWatch } from '../shared/freeze-watch.ts'
+import { FreezeWatch, THAW_MS } from '../shared/freeze-watch.ts'
 import { hostnameOf } from '../shared/server-url.ts'
 import { BACKGROUND_TIME } from '../shared/time.ts'
 import { type Access, type Client, openConnection, type RedisLogin } from './connect.ts'
@@ -127,7 +127,14 @@ export class RedisServers {
   #checkAll(): void {
     for (const [name, client] of Array.from(this.#open)) {
       this.#open.delete(name)
-      const answered = (): Promise<Client> => Promise.allSettled([client.ping()]).then(() => client)
+      const ping = (): Promise<unknown> => Promise.allSettled([client.ping()])
+      const answered = async (): Promise<Client> => {
+        await this.#calls.wait({ timeout: THAW_MS }, ping, 'no answer came').catch(() => {
+          this.drop(client)
+          throw new Error('Connection is closed.')
+        })
+        return client
+      }
       this.#adopt(name, answered).catch(() => this.drop(client))
     }
   }

@@ -7,12 +7,32 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { FacetName, Facets } from '../../contract/contract.ts'
 import { operationsOf } from '../../contract/operations.ts'
 
+const NO_ANSWER: readonly string[] = ['TIMEOUT', 'UNREACHABLE', 'NO_QUORUM', 'CLOSED']
+
 type Methods = Record<string, (...args: unknown[]) => Promise<unknown>>
+
+/** Marks the error of an attempt after one that may have arrived. */
+const AFTER_LOSS = Symbol('after a loss')
+
+/** Wraps the attempts of one request, so that `inDoubt` trusts no refusal that follows a lost answer. */
+export function watchingLosses<Answer>(
+  attempt: () => Promise<Answer>,
+  mayHaveArrived: (error: TroupeError) => boolean,
+): () => Promise<Answer> {
+  let wasLost = false
+  return () =>
+    attempt().catch((error: unknown) => {
+      if (!isTroupeError(error)) throw error
+      if (wasLost) Object.defineProperty(error, AFTER_LOSS, { value: true })
+      wasLost ||= mayHaveArrived(error)
+      throw error
+    })
+}
 
 /** Returns the error with an unknown outcome, unless it is a refusal. It keeps its code, so callers still try again. */
 export function inDoubt(error: unknown): unknown {
-  if (!isTroupeError(error, 'TIMEOUT', 'UNREACHABLE', 'NO_QUORUM', 'CLOSED') || error.outcome === 'unknown')
-    return error
+  if (!isTroupeError(error) || error.outcome === 'unknown') return error
+  if (!(AFTER_LOSS in error) && !NO_ANSWER.includes(error.code)) return error
   const { code, message, details } = error
   const doubt = `${message} (the call may have had its effect, and a repetition does no harm)`
   return new TroupeError(code, doubt, { cause: error.cause, details, outcome: 'unknown' })

@@ -11,6 +11,9 @@ const LOOK_MS: Millis = 2000
 /** A longer time between two looks was a freeze. */
 const GAP_MS: Millis = 6000
 
+/** How long a connection may take to answer after a freeze. A short call needs the rest of its time for a new one. */
+export const THAW_MS: Millis = 1000
+
 export class FreezeWatch {
   #lookedAt: Millis = BACKGROUND_TIME.clock.now()
   /** The monotonic clock stands still while a virtual machine is paused. */

@@ -2,13 +2,14 @@
 
 import { performance } from 'node:perf_hooks'
 import type { SQS } from '@aws-sdk/client-sqs'
-import { ignoring, isTroupeError } from '../../base/error.ts'
+import { ignoring, isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
 import { type RetryPolicy, retry } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { missingClient } from '../../contract/errors.ts'
 import { Calls } from '../shared/calls.ts'
+import { watchingLosses } from '../shared/doubt.ts'
 import { FreezeWatch } from '../shared/freeze-watch.ts'
 import { BACKGROUND_TIME, REAL_TIME } from '../shared/time.ts'
 import { refusalOf, SqsRefusal } from './refusal.ts'
@@ -91,7 +92,9 @@ export class SqsClient {
 
   /** Sends a request until it is answered. The request must do no harm if SQS executes it twice. */
   send<Answer>(request: Request<Answer>, signal: AbortSignal): Promise<Answer> {
-    return retry(REAL_TIME, RETRY, signal, () => this.attempt(request, signal))
+    const isUnclear = (error: TroupeError): boolean => error instanceof SqsRefusal && error.isUnclear
+    const attempt = watchingLosses(() => this.attempt(request, signal), isUnclear)
+    return retry(REAL_TIME, RETRY, signal, attempt)
   }
 
   /**

@@ -120,7 +120,11 @@ export class SqsSettler implements Settler<SqsMessage, never> {
 
   /** Moves a message to the queue of the dead letters. */
   async #bury(message: SqsMessage, reason: DeathReason, options: CallOptions): Promise<void> {
-    const { MessageAttributes = {} } = message.original
+    const { original } = message
+    const first = originalOf(original)
+    // A message that returns from the dead letters begins its attempts anew.
+    const { MessageAttributes = {} } =
+      first === undefined ? original : { MessageAttributes: attributesOfCopy(original, { ...first, attempts: 0 }) }
     const death = { 'troupe-death': { DataType: 'String', StringValue: reason } }
     const isFull = Object.keys(MessageAttributes).length >= MOST_ATTRIBUTES
     await this.#copy(message, message.queue.deadUrl, { ...MessageAttributes, ...(!isFull && death) }, options)
@@ -137,7 +141,8 @@ export class SqsSettler implements Settler<SqsMessage, never> {
     const body = {
       MessageBody: Body,
       MessageAttributes: attributes,
-      ...(queue.isFifo && { MessageGroupId: Attributes.MessageGroupId, MessageDeduplicationId: MessageId }),
+      MessageGroupId: Attributes.MessageGroupId,
+      ...(queue.isFifo && { MessageDeduplicationId: MessageId }),
     }
     // Count the length of the JSON, which is never less than what SQS counts.
     const entry = { body, bytes: Buffer.byteLength(JSON.stringify(body)), group: undefined }

@@ -100,6 +100,7 @@ export function refusalOf({ name, message, status, network }: SqsError): SqsRefu
     const said = `SQS does not answer (${text}): check the \`endpoint\`, the \`region\` and the network`
     return unreachable(said, !UNSENT.includes(network ?? ''))
   }
+  if (status < 300) return unreachable(`the answer of SQS was cut off (${text}): check the network`, true)
   if (status >= 500) return unreachable(`SQS has failed (${text}): try again later`, true)
   const said = `SQS refused a request of the driver (${text}): check that \`endpoint\` is that of SQS, and then report this bug`
   return new SqsRefusal('INTERNAL', said, { details })

@@ -3,12 +3,13 @@
 import { performance } from 'node:perf_hooks'
 import type { Client } from 'pg'
 import { required } from '../../../base/assert.ts'
-import { isTroupeError } from '../../../base/error.ts'
+import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { isRetryable, type RetryPolicy, retry } from '../../../call/retry.ts'
 import type { CallOptions, Receipt } from '../../../contract/contract.ts'
 import { Calls } from '../../shared/calls.ts'
+import { watchingLosses } from '../../shared/doubt.ts'
 import { FreezeWatch } from '../../shared/freeze-watch.ts'
 import { REAL_TIME } from '../../shared/time.ts'
 import type { OwnClient } from './client.ts'
@@ -103,13 +104,14 @@ export class Database {
   /** Runs a statement, and repeats it as long as it had no effect and may succeed. */
   run<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
     let next = statement
-    return retry(REAL_TIME, RETRY, signal, () =>
+    const attempt = (): Promise<Row[]> =>
       this.attempt<Row>(next, values, signal).catch((error: unknown) => {
         // Without more time, a long statement would never end.
         if (isCancelled(causeOf(error))) next = { ...next, answerMs: 2 * (next.answerMs ?? ANSWER_MS) }
         throw error
-      }),
-    )
+      })
+    const hasNoAnswer = (error: TroupeError): boolean => isTroupeError(error, 'UNREACHABLE', 'TIMEOUT')
+    return retry(REAL_TIME, RETRY, signal, watchingLosses(attempt, hasNoAnswer))
   }
 
   /** Like `run`, for a call that consists of one statement. */

@@ -19,3 +19,18 @@ test('the SQS driver tries to return a message, or to extend its lease, only unt
   expect(timeouts).toHaveLength(3)
   for (const timeout of timeouts) expect(timeout).toBeLessThanOrEqual(1_000_000)
 })
+
+test('a copy keeps the group of its message, and loses its earlier attempts when it becomes a dead letter', async () => {
+  const sent: { MessageAttributes: never; MessageGroupId?: string }[] = []
+  const sending = { add: async (_url: string, { body }: { body: never }) => sent.push(body) }
+  const settler = new SqsSettler({ sending, removing: { add: async () => {} } } as never, () => undefined)
+  const queue = { name: 'q', url: 'u', deadUrl: 'd', isFifo: false, rules: DEFAULT_QUEUE_RULES }
+  const received = (ApproximateReceiveCount: string) => {
+    const Attributes = { ApproximateReceiveCount, MessageGroupId: 'ann' }
+    return sqsMessage({ MessageId: 'a', Body: '1', Attributes, ...sent.at(-1) }, queue, new JsonValues(), 0)
+  }
+  await settler.settle(received('3'), { type: 'release' }, {})
+  expect([received('1').attempt, sent[0]?.MessageGroupId]).toEqual([3, 'ann'])
+  await settler.settle(received('1'), { type: 'reject', reason: 'rejected', error: new Uint8Array(0) }, {})
+  expect(received('1').attempt).toBe(1)
+})
