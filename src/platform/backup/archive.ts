@@ -11,7 +11,7 @@ import { realPorts } from '../system/ports.ts'
 import { openBucket } from './bucket.ts'
 import { decrypted, encrypted, loadKeys } from './encryption.ts'
 import { FolderStore } from './folder.ts'
-import { collecting } from './garbage.ts'
+import { type Count, collecting, counter } from './garbage.ts'
 import { requestsTo } from './requests.ts'
 import { partBytesOf, type Store } from './store.ts'
 
@@ -20,6 +20,12 @@ const READ_BYTES = 4 * 2 ** 20
 const CHUNK_BYTES = 256 * 1024
 /** All notes have this size, so a read needs no list. */
 const NOTE_BYTES = 80
+
+interface Transfer {
+  readonly store: Store
+  readonly buffer: Buffer
+  readonly count: Count
+}
 
 /** Does not touch the target yet. Rejects if a key is invalid, or if the client of S3 is missing. */
 export async function openArchive(
@@ -31,19 +37,20 @@ export async function openArchive(
   const keys = await loadKeys(settings)
   const ask = requestsTo(settings, ports, signal)
   const store = isBucket(target) ? await openBucket(settings, ask) : new FolderStore(resolve(target), ask)
+  const count = counter(settings.memoryBytes)
   /** The buffer of the last write. After a failure, a request that was given up may still use its buffer. */
   let spare: Buffer | undefined
   return {
     target,
     list: (folder, most) => store.list(folder, most),
     folders: () => store.folders(),
-    read: (file) => decrypted(collecting(chunksOf(store, file)), keys, file.name),
+    read: (file) => decrypted(collecting(chunksOf(store, file), count), keys, file.name),
     write: async (name, chunks) => {
       const buffer = spare ?? Buffer.allocUnsafe(partBytesOf(settings))
       spare = undefined
       const file = await (keys === undefined
-        ? writeChecked(store, name, chunks, buffer)
-        : writeChecked(store, `${name}.age`, encrypted(chunks, keys), buffer))
+        ? writeChecked({ store, buffer, count }, name, chunks)
+        : writeChecked({ store, buffer, count }, `${name}.age`, encrypted(chunks, keys)))
       spare = buffer
       return file
     },
@@ -59,23 +66,19 @@ export async function openArchive(
 }
 
 /** Deletes a file only if it is known to be damaged. */
-async function writeChecked(
-  store: Store,
-  name: string,
-  chunks: AsyncIterable<Uint8Array>,
-  buffer: Buffer,
-): Promise<StoredFile> {
+async function writeChecked(transfer: Transfer, name: string, chunks: AsyncIterable<Uint8Array>): Promise<StoredFile> {
+  const { store, buffer } = transfer
   const written = createHash('sha256')
   const sent = { name, bytes: 0 }
   const count = (chunk: Uint8Array): void => {
     written.update(chunk)
     sent.bytes += chunk.length
   }
-  await store.write(name, inParts(collecting(chunks), count, buffer))
+  await store.write(name, inParts(collecting(chunks, transfer.count), count, buffer))
   // A folder gets a file every few seconds, and its list is long. So only a check that fails asks for the list.
   const hash = written.digest()
-  if (name.includes('/') && (await isStored(store, sent, hash, buffer).catch(() => false))) return sent
-  const file = await readBack(store, name, hash, buffer).catch((error: unknown) => {
+  if (name.includes('/') && (await isStored(transfer, sent, hash).catch(() => false))) return sent
+  const file = await readBack(transfer, name, hash).catch((error: unknown) => {
     if (!isTroupeError(error) || error.code === 'DATA_DAMAGED') throw error
     throw new TroupeError(error.code, `${name} stays in the target without a check: ${error.message}`, { cause: error })
   })
@@ -85,16 +88,17 @@ async function writeChecked(
 }
 
 /** Undefined if the file differs. Compares hashes, because a node with only a recipient cannot decrypt its files. */
-async function readBack(store: Store, name: string, hash: Buffer, buffer: Buffer): Promise<StoredFile | undefined> {
+async function readBack(transfer: Transfer, name: string, hash: Buffer): Promise<StoredFile | undefined> {
+  const { store } = transfer
   const file = (await store.list(name.slice(0, name.lastIndexOf('/') + 1))).find((stored) => stored.name === name)
   if (file === undefined)
     throw new TroupeError('DATA_DAMAGED', `the target has accepted ${name}, but does not list it: check its storage`)
-  return (await isStored(store, file, hash, buffer)) ? file : undefined
+  return (await isStored(transfer, file, hash)) ? file : undefined
 }
 
-async function isStored(store: Store, file: StoredFile, hash: Buffer, buffer: Buffer): Promise<boolean> {
+async function isStored({ store, buffer, count }: Transfer, file: StoredFile, hash: Buffer): Promise<boolean> {
   const read = createHash('sha256')
-  for await (const part of collecting(partsOf(store, file, buffer))) read.update(part)
+  for await (const part of collecting(partsOf(store, file, buffer), count)) read.update(part)
   return read.digest().equals(hash)
 }
 

@@ -8,12 +8,14 @@ import { BufferReclaimer } from '../network/buffer-reclaimer.ts'
 import { collector } from '../system/garbage.ts'
 import { PortChannel, type PortEnd } from '../thread/port-channel.ts'
 
-/** A node with this much memory has room for old garbage, so no full collection needs to delay its engine. */
+/** A node with this much memory has room for old garbage, so it spares itself the full collections. */
 const ROOMY_BYTES = 2 ** 30
 
+export type Count = (bytes: number) => void
+
 /** Returns a function that counts the bytes of a transfer, and collects garbage after each MiB. */
-export function counter(isRoomy: boolean): (bytes: number) => void {
-  const reclaimer = new BufferReclaimer((what) => collector()(isRoomy ? 'young' : what))
+export function counter(memoryBytes: number = ROOMY_BYTES): Count {
+  const reclaimer = new BufferReclaimer((what) => collector()(memoryBytes >= ROOMY_BYTES ? 'young' : what))
   return (bytes) => {
     reclaimer.expectPieces()
     reclaimer.passed(bytes)
@@ -21,8 +23,7 @@ export function counter(isRoomy: boolean): (bytes: number) => void {
 }
 
 /** Passes chunks on, in the thread of the backups. */
-export async function* collecting(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const count = counter(false)
+export async function* collecting(chunks: AsyncIterable<Uint8Array>, count: Count): AsyncGenerator<Uint8Array> {
   for await (const chunk of chunks) {
     count(chunk.length)
     yield chunk
@@ -31,11 +32,11 @@ export async function* collecting(chunks: AsyncIterable<Uint8Array>): AsyncGener
 
 /** The engine's end of the channel to the thread of the backups. */
 export class CollectingChannel extends PortChannel {
-  readonly #count: (bytes: number) => void
+  readonly #count: Count
 
-  constructor(end: PortEnd, { memoryBytes = ROOMY_BYTES }: BackupSettings) {
+  constructor(end: PortEnd, { memoryBytes }: BackupSettings) {
     super(end)
-    this.#count = counter(memoryBytes >= ROOMY_BYTES)
+    this.#count = counter(memoryBytes)
   }
 
   override send(frame: Uint8Array): boolean {

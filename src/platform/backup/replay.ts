@@ -40,7 +40,7 @@ export function replayPorts(archive: Archive, memoryBytes: number = totalmem(), 
     }
     return { disk, close }
   }
-  const [count, shardBytes] = [counter(false), MEMORY_PART * memoryBytes]
+  const [count, shardBytes] = [counter(memoryBytes), MEMORY_PART * memoryBytes]
   let uncollected = 0
   const passed = (bytes: number): void => {
     count(bytes)
