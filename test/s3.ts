@@ -30,8 +30,9 @@ export async function startS3(): Promise<S3Server> {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-s3-'))
   mkdirSync(join(directory, BUCKET))
   const [front, port] = await freePorts(2)
-  // Without any cache, rclone keeps a processor busy.
-  const flags = ['--addr', `127.0.0.1:${port}`, '--auth-key', `${USER},${PASSWORD}`, '--dir-cache-time', '5ms']
+  // Without any cache, rclone keeps a processor busy. With an ETag, it hashes the whole object for each range and list.
+  const cheap = ['--dir-cache-time', '5ms', '--etag-hash', '']
+  const flags = ['--addr', `127.0.0.1:${port}`, '--auth-key', `${USER},${PASSWORD}`, ...cheap]
   const rclone = new OsProcess(RCLONE, ['serve', 's3', directory, '--config', '', ...flags])
   await until(() => rclone.stderr.includes('Starting s3 server'))
   const proxy = createServer((incoming, response) => {

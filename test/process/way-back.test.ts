@@ -206,7 +206,7 @@ async function run(target: string, environment: Readonly<Record<string, string>>
     spans.push([begunAt, lostAt])
     if (!IS_CAMPAIGN) continue
     console.log(`loss ${loss}: ${open.length} calls, the last ${lostMs} ms lost, restored in ${restoredAt - lostAt} ms`)
-    expect(lostMs).toBeLessThanOrEqual(MOST_LOST_MS)
+    expect.soft(lostMs).toBeLessThanOrEqual(MOST_LOST_MS)
   }
   await client.close()
   await cluster.destroy()
