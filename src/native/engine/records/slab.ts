@@ -59,6 +59,13 @@ export function isEmpty(slab: Slab): boolean {
   return slab.free.size === slab.used
 }
 
+/** Clears the slots without a value before a slab goes to the disk. They may have data that a vacuum has erased there. */
+export function clearVacant({ bytes, slotBytes, used, free }: Slab): void {
+  bytes.fill(0, used * slotBytes)
+  if (free.size === 0) return
+  for (let slot = 0; slot < used; slot++) if (free.has(slot)) bytes.fill(0, slot * slotBytes, (slot + 1) * slotBytes)
+}
+
 /**
  * Loads the beginnings of small values into the processor's cache, if they are in memory; see `Prefetch`. The address of
  * a large value names no slab.

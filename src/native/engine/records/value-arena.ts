@@ -9,6 +9,7 @@ import { Regions, ROOMY_SLABS } from './regions.ts'
 import {
   type Address,
   classOf,
+  clearVacant,
   isEmpty,
   isFull,
   isLarge,
@@ -116,6 +117,7 @@ export class ValueArena {
     const bytes = this.bytesAt(address)
     if (isStaged(head, rest)) {
       bytes.set(head.bytes.subarray(head.start, rest.end), this.startOf(address))
+      this.clearAfter(address, length)
       return address
     }
     const stage = stageOf(length)
@@ -130,6 +132,12 @@ export class ValueArena {
     const stage = stageOf(value.length)
     stage?.fill(0, value.length).set(value)
     copyBytes(stage ?? value, this.bytesAt(address), this.startOf(address))
+  }
+
+  /** Clears what an earlier value has left in the slot of a value of `length` bytes. */
+  clearAfter(address: Address, length: number): void {
+    const start = this.startOf(address)
+    this.bytesAt(address).fill(0, start + length, start + (stageOf(length)?.length ?? 0))
   }
 
   /**
@@ -285,6 +293,7 @@ export class ValueArena {
   save(used: UsedSlots): SavedSlab {
     const slab = this.#slabAt(used.address)
     if (slab === undefined) return this.#coldSlabs().save(used)
+    clearVacant(slab)
     const { address, slots, slotBytes, region, headBytes, bytes } = slab
     return { address, slots, slotBytes, region, headBytes, sharedBytes: 0, block: undefined, bits: used.bits, bytes }
   }
@@ -341,6 +350,7 @@ export class ValueArena {
       this.#release(slab)
       return true
     }
+    clearVacant(slab)
     if (!this.#beginCold().add(slab)) return false
     this.#forget(slab)
     this.#spare?.keep(slab.bytes)

@@ -536,6 +536,7 @@ export class Memtable {
     if (this.#isNeededByFrozen(record)) this.#preserve(record)
     else if (this.#values.fits(address, keyLength + Math.max(present, 0), keyLength + length)) {
       copySpan(value, this.#values.bytesAt(address), this.#values.startOf(address) + keyLength)
+      if (length < present) this.#values.clearAfter(address, keyLength + length)
       this.#records.setValue(record, address, length)
       return
     } else this.#values.free(address)
@@ -554,6 +555,7 @@ export class Memtable {
     const keyLength = key.end - key.start
     const address = this.#values.allocate(keyLength, keyLength)
     copySpan(key, this.#values.bytesAt(address), this.#values.startOf(address))
+    this.#values.clearAfter(address, keyLength)
     this.#release(record)
     this.#records.setValue(record, address, ABSENT)
   }

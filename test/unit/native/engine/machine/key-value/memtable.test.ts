@@ -203,6 +203,26 @@ describe('a memtable', () => {
     table.scan({ from: spanOf(bytesOf('')), until: spanOf(bytesOf('')) }, false, (record) => kept.push(record) > 0)
     expect(kept.length).toBe(table.size)
   })
+
+  test('no byte of a deleted or replaced value moves to the disk with its slab', () => {
+    const [cold, SECRET] = [new MemoryCold(), 0xee]
+    const table = new Memtable(HASH, undefined, cold)
+    let revision = 0
+    const keyAt = (at: number) => keyOf(bytesOf(`key-${1000 + at}`), HASH)
+    const set = (at: number, length: number, byte: number) =>
+      table.set(keyAt(at), spanOf(new Uint8Array(length).fill(byte)), ++revision)
+    for (let at = 0; at < 300; at++) set(at, 1000, at % 3 === 0 ? 1 : SECRET)
+    for (let at = 0; at < 300; at += 3) {
+      set(at + 1, 990, 1)
+      table.delete(table.find(keyAt(at + 2)), ++revision)
+    }
+    // This key and its value follow each other, as in a command, and take a free slot.
+    const joined = new Uint8Array(1000).fill(1)
+    table.set(keyOf(joined.subarray(0, 8), HASH), { bytes: joined, start: 8, end: 1000 }, ++revision)
+    table.evict(Number.POSITIVE_INFINITY, true)
+    expect(cold.blocks.size).toBeGreaterThan(3)
+    expect([...cold.blocks.values()].filter((bytes) => bytes.includes(SECRET)).length).toBe(0)
+  })
 })
 
 function contentOf(generation: FrozenMemtable): unknown[] {
