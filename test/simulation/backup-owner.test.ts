@@ -104,6 +104,17 @@ test('a cluster that was restored by hand beside the owner stays out, even after
   expect([archive.numbers, archive.owners, failuresOf(keeper)]).toEqual([[1], [5], ['WRONG_CLUSTER']])
 })
 
+test('a cluster that was refused for minutes makes a backup soon after its restore by hand', async () => {
+  const { archive } = await backedUp(HOURLY)
+  const twin = await begin(6)
+  const keeper = startKeeper(twin, archive, HOURLY)
+  await twin.pass(600_000)
+  expect(failuresOf(keeper)).toEqual(['WRONG_CLUSTER'])
+  await restoreByHand(twin, archive, archive.names[0])
+  await twin.pass(2 * TAKEOVER_MS)
+  expect([failuresOf(keeper), archive.numbers]).toEqual([[undefined], [1, 2]])
+})
+
 test('after a former owner has returned, no backup is deleted, and none is restored until an operator decides', async () => {
   const { scene, archive, keeper } = await backedUp(OFTEN)
   const next = await successor(archive, 6, OFTEN)

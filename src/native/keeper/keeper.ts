@@ -94,7 +94,9 @@ export class BackupKeeper {
     while (!signal.aborted) {
       // A cluster that answers no reads has findings of its own.
       const isDue = (await this.#look().catch(() => false)) && marks.state !== 'copy'
-      if (isDue && clock.now() >= this.#restsUntil && !(await this.#givesWay())) await this.#tryToWork()
+      // A restore replaces the record, and so ends the failures of the empty cluster.
+      const rests = this.#record.value.failures > 0 && clock.now() < this.#restsUntil
+      if (isDue && !rests && !(await this.#givesWay())) await this.#tryToWork()
       await pauseUnlessAborted(this.#ports, Math.min(IDLE_POLL_MS, this.#schedule.leftMs || DUE_POLL_MS), signal)
     }
   }
