@@ -170,7 +170,7 @@ test('an empty cluster stays out of a history until troupe restore has loaded it
   )
 })
 
-test('troupe restore goes back to a time, shows what a target covers, and refuses a time that is unclear', async () => {
+test('troupe restore goes back to a time for good, shows what a target covers, and refuses a time that is unclear', async () => {
   const folder = scratch()
   const old = await opened({ backup: folder })
   await until(async () => (await backupOf(old)).last !== undefined)
@@ -189,9 +189,12 @@ test('troupe restore goes back to a time, shows what a target covers, and refuse
     const refused = await troupe(['restore', folder, '--until', wrong, '--dry-run'])
     expect([refused.code === 0, refused.stderr]).toEqual([false, expect.stringMatching(/must .*covers\s+20/s)])
   }
-  const { client, connect } = await startNode(scratch())
+  const { node, client, connect } = await startNode(folder)
   expect((await troupe(['restore', folder, '--until', time], connect)).code).toBe(0)
   expect((await client.map(things).get('key', LONG_TIMEOUT))?.value).toBe('a good value')
+  await node.end()
+  const next = await opened({ backup: `${folder}?restore=automatic` })
+  expect((await next.map(things).get('key', LONG_TIMEOUT))?.value).toBe('a good value')
 }, 600_000)
 
 test('a cluster with data serves although its new target is unusable', async () => {

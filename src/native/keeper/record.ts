@@ -6,7 +6,7 @@
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { ValueCodec } from '../../base/value/codec.ts'
 import { isLost } from '../../base/value/lost-value.ts'
-import type { CallOptions } from '../../contract/contract.ts'
+import type { CallOptions, Facets } from '../../contract/contract.ts'
 import { CATALOGUE } from '../../contract/convention/catalogue.ts'
 import type { NativeDriver } from '../client/native.ts'
 import type { BackupName } from './history.ts'
@@ -52,16 +52,18 @@ export interface BackupRecord {
   readonly failures: number
 }
 
+type Driver = Pick<NativeDriver, 'backups'> & Pick<Facets, 'maps'>
+
 const KEY = 'backups'
 
 export class SharedRecord {
-  readonly #driver: NativeDriver
+  readonly #driver: Driver
   readonly #codec = new ValueCodec()
   #revision = 0n
   /** The record as it was last read or written. */
   value: BackupRecord = { cluster: 0, number: 0, inherited: [], failures: 0 }
 
-  constructor(driver: NativeDriver) {
+  constructor(driver: Driver) {
     this.#driver = driver
   }
 

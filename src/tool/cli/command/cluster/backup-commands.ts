@@ -3,12 +3,14 @@
 import { unknownName } from '../../../../base/argument.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../../base/time.ts'
+import { pause } from '../../../../call/pause.ts'
 import type { CallOptions, NamedQueueStats } from '../../../../contract/contract.ts'
 import { isHiddenQueue } from '../../../../contract/convention/death-notice.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
 import type { CompleteDriver } from '../../../../contract/middleware/complete.ts'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
 import { takeOver } from '../../../../native/keeper/marks.ts'
+import { SharedRecord } from '../../../../native/keeper/record.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
 import {
@@ -33,6 +35,8 @@ import { openBackupFile, outputTarget } from './backup-file.ts'
 import type { BackupSource, TextSpan } from './backup-source.ts'
 
 const REPORT_MS = 2000
+/** The wait until a restored cluster has taken its target over. The lease of a dead owner takes 12 s of that. */
+const HANDOVER = { pauseMs: 250, timeout: 120_000 } as const
 const KEYS_LEFT =
   'cancelled: the restored registers and eventually consistent keys stay, and all other restored data is deleted. ' +
   'To restore another backup, start a new cluster with empty data directories'
@@ -216,6 +220,7 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
     const { isRepeated, ...restored } = await backups.restore(read, options)
     if (isRepeated) terminal.printError('troupe: this backup was restored before: nothing was changed')
     else if (pausesQueues) await correctPauses(driver, callOptions(line))
+    if (line.has('until')) await untilInherited(backups, driver, callOptions(line))
     return describe(restored)
   })
   const text = async (): Promise<readonly string[]> => {
@@ -226,6 +231,23 @@ async function* load(file: BackupSource, line: CommandLine, terminal: Terminal):
     return [await columns([['QUEUE', 'WAITING', 'DELAYED', 'DEAD'], ...rows]), ...paused]
   }
   yield { jsonLines: [], text }
+}
+
+/** Waits until the target knows that its cluster has gone back in time. Until then, its latest moment has the mistake. */
+async function untilInherited(backups: Backups, driver: CompleteDriver, options: CallOptions): Promise<void> {
+  const target = (await driver.status(options)).backup?.target
+  if (target === undefined) return
+  const [ports, record] = [realPorts(), new SharedRecord({ backups, maps: driver.maps })]
+  const deadline = ports.clock.now() + HANDOVER.timeout
+  while ((await record.read(options)).ancestor !== undefined) {
+    const { failure } = record.value
+    if (failure !== undefined || ports.clock.now() > deadline)
+      throw new TroupeError(
+        failure?.code ?? 'TIMEOUT',
+        `the data is restored, but the cluster has not taken ${target} over, so a loss of its disks would undo that: ${failure?.message ?? "see 'troupe doctor'"}`,
+      )
+    await pause(ports, HANDOVER.pauseMs)
+  }
 }
 
 async function queuesOfAllNamespaces(line: CommandLine, terminal: Terminal): Promise<readonly NamedQueueStats[]> {
