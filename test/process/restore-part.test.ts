@@ -105,6 +105,18 @@ test('a deleted map of each kind comes back, but neither an unknown map nor CRDT
   expect(await contentOf(program.map(users))).toEqual({ new: 1 })
 })
 
+test('a restore evicts no other key of a map with a limit', async () => {
+  const { program, backUp, restore } = await start()
+  const map = program.map(defineMap<number>('pages', { limit: { keys: 100 } }))
+  const keysOf = (prefix: string) => Array.from({ length: 80 }, (_, at) => [`${prefix}/${at}`, at] as const)
+  await map.setMany(keysOf('a'))
+  await backUp()
+  await map.clear()
+  await map.setMany(keysOf('b'))
+  expect((await restore('map pages --prefix a/ --yes')).at(-1)).toEqual({ changed: 80 })
+  expect(await contentOf(map)).toEqual(Object.fromEntries([...keysOf('a'), ...keysOf('b')]))
+})
+
 test('running entities get their states and timers back', async () => {
   const { program, backUp, restore } = await start({ entities: [account] })
   const of = (id: string) => program.entity(account, id)

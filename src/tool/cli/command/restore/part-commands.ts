@@ -34,7 +34,7 @@ const ofMap: Command = {
   notes: [
     ...NOTES,
     `Keys that were added since then are deleted. A key expires at its original time. Keys of leases stay as they are, and
-values made by \`crdt\` are refused.`,
+values made by \`crdt\` are refused. A map may exceed its \`limit\` until a program writes to it.`,
   ],
   awaits: AWAITS,
   run: (line, terminal) => {

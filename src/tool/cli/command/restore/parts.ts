@@ -67,7 +67,9 @@ export async function mapPart({ past, present, line, terminal, call }: Sides): P
       'CONVERTED',
       `the map was ${mapWords(from)}, and is ${mapWords(to)} now: convert it back first`,
     )
-  const [scan, target] = [{ ...call, ...defined({ prefix }) }, mapOfKind(present, to)]
+  // A write with the `limit` would evict other keys, also restored ones while the newer ones are still there.
+  const { limit: _, ...unlimited } = to
+  const [scan, target] = [{ ...call, ...defined({ prefix }) }, mapOfKind(present, unlimited)]
   const leased = (client: Client, map: KnownMap, items: readonly (Item | undefined)[]) =>
     map.kind === 'strong' ? leasedKeys(client, storedMapName(map.name, line, terminal), items, call) : []
   return {
