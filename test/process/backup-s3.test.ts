@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { readdirSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -16,7 +16,7 @@ import {
   startNode,
   things,
 } from './automatic-backup.ts'
-import { endAll, freePorts, OsProcess, troupe, until } from './os-process.ts'
+import { endAll, freePorts, main, OsProcess, troupe, until } from './os-process.ts'
 
 let s3: S3Server
 
@@ -99,6 +99,33 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
       const { stdout } = await troupe(['restore', address, '--key', key, '--dry-run', '--json'], s3.environment)
       expect(JSON.parse(stdout).bytes).toBeGreaterThan(18_000_000)
     }
+  })
+
+  test('another replica restores if one is killed during its replay, whose files go at its next start', async () => {
+    const [backup, folder] = [`${s3.address('replay')}&restore=automatic`, s3.folder('replay')]
+    const old = await startNode(backup, s3.environment)
+    await until(async () => (await backupOf(old.client)).last !== undefined)
+    await old.client.map(things).set('key', 'only in a piece', LONG_TIMEOUT)
+    const has = (name: string) => name.endsWith('.piece') && readFileSync(join(folder, name)).includes('only in a')
+    await until(() => readdirSync(folder, { recursive: true, encoding: 'utf8' }).some(has))
+    await old.node.end()
+
+    const [disks, connect] = [scratch(), (await freePorts(3)).map((port) => `127.0.0.1:${port}`)]
+    const start = (at: number): OsProcess => {
+      const own = ['--node', `n${at}`, '--listen', connect[at] ?? '', '--data-dir', join(disks, `${at}`)]
+      const words = [main, 'start', ...own, '--join', connect.join(), '--backup', backup]
+      return new OsProcess(process.execPath, words, s3.environment)
+    }
+    let stalled = 0
+    s3.intercept = ({ url = '' }) => url.includes('.piece') && ++stalled > 0
+    const [restoring] = [0, 1, 2].map(start)
+    await until(() => stalled > 0 && existsSync(join(disks, '0', 'replay')))
+    await restoring?.end()
+    s3.intercept = undefined
+    const client = await opened({ connect: connect.slice(1) })
+    expect((await client.map(things).get('key', LONG_TIMEOUT))?.value).toBe('only in a piece')
+    start(0)
+    await until(() => !existsSync(join(disks, '0', 'replay')))
   })
 
   test('the shop returns after the loss of all disks, although the restoring replica is killed', async () => {
