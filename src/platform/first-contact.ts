@@ -124,7 +124,10 @@ export class FirstContact {
       if (backup?.isRestoring !== true) return
       if (backup.failure !== undefined && !this.#isWaiting)
         throw new TroupeError(backup.failure.code, restoringReason(backup))
-      if (this.#waited > NOTICE_MS) this.#tell('RESTORING', `its data: ${restoringReason(backup)}`)
+      if (this.#waited > this.#noticeAt) {
+        this.#noticeAt = this.#waited + NOTICE_MS
+        this.#tell('RESTORING', `its data: ${restoringReason(backup)}`)
+      }
       await sleep(PAUSE_MS)
     }
   }
