@@ -1,9 +1,9 @@
 /** Opens the target of backups: adds encryption and the check of each write to a folder or a bucket. */
 
-import { createHash } from 'node:crypto'
 import { resolve } from 'node:path'
 import { Readable } from 'node:stream'
 import { type BackupSettings, isBucket } from '../../api/runtime/backup-option.ts'
+import { crc32 } from '../../base/binary/crc.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { RetryPorts } from '../../call/retry.ts'
 import type { Archive, StoredFile } from '../../native/keeper/ports.ts'
@@ -68,17 +68,16 @@ export async function openArchive(
 /** Deletes a file only if it is known to be damaged. */
 async function writeChecked(transfer: Transfer, name: string, chunks: AsyncIterable<Uint8Array>): Promise<StoredFile> {
   const { store, buffer } = transfer
-  const written = createHash('sha256')
+  let checksum = 0
   const sent = { name, bytes: 0 }
   const count = (chunk: Uint8Array): void => {
-    written.update(chunk)
+    checksum = crc32(chunk, checksum)
     sent.bytes += chunk.length
   }
   await store.write(name, inParts(collecting(chunks, transfer.count), count, buffer))
   // A folder gets a file every few seconds, and its list is long. So only a check that fails asks for the list.
-  const hash = written.digest()
-  if (name.includes('/') && (await isStored(transfer, sent, hash).catch(() => false))) return sent
-  const file = await readBack(transfer, name, hash).catch((error: unknown) => {
+  if (name.includes('/') && (await isStored(transfer, sent, checksum).catch(() => false))) return sent
+  const file = await readBack(transfer, name, checksum).catch((error: unknown) => {
     if (!isTroupeError(error) || error.code === 'DATA_DAMAGED') throw error
     throw new TroupeError(error.code, `${name} stays in the target without a check: ${error.message}`, { cause: error })
   })
@@ -87,19 +86,19 @@ async function writeChecked(transfer: Transfer, name: string, chunks: AsyncItera
   throw new TroupeError('DATA_DAMAGED', `the target has cut off or changed ${name}: check its storage`)
 }
 
-/** Undefined if the file differs. Compares hashes, because a node with only a recipient cannot decrypt its files. */
-async function readBack(transfer: Transfer, name: string, hash: Buffer): Promise<StoredFile | undefined> {
+/** Undefined if the file differs. Compares checksums, because a node with only a recipient cannot decrypt its files. */
+async function readBack(transfer: Transfer, name: string, checksum: number): Promise<StoredFile | undefined> {
   const { store } = transfer
   const file = (await store.list(name.slice(0, name.lastIndexOf('/') + 1))).find((stored) => stored.name === name)
   if (file === undefined)
     throw new TroupeError('DATA_DAMAGED', `the target has accepted ${name}, but does not list it: check its storage`)
-  return (await isStored(transfer, file, hash)) ? file : undefined
+  return (await isStored(transfer, file, checksum)) ? file : undefined
 }
 
-async function isStored({ store, buffer, count }: Transfer, file: StoredFile, hash: Buffer): Promise<boolean> {
-  const read = createHash('sha256')
-  for await (const part of collecting(partsOf(store, file, buffer), count)) read.update(part)
-  return read.digest().equals(hash)
+async function isStored({ store, buffer, count }: Transfer, file: StoredFile, checksum: number): Promise<boolean> {
+  let read = 0
+  for await (const part of collecting(partsOf(store, file, buffer), count)) read = crc32(part, read)
+  return read === checksum
 }
 
 /** Yields `part` whenever it is full, and then the rest. Each is valid until the next. */

@@ -33,6 +33,8 @@ const SCRATCH = 'replay'
 const STOP_MS: Millis = 1000
 const MEASURE_MS: Millis = 1000
 const RESTART_MS: Millis = 10_000
+/** The part of the memory, and the most bytes, that hold the newest entries of the log until they are shipped. */
+const [TAIL_PART, TAIL_BYTES] = [1 / 64, 64 * 2 ** 20]
 const NO_THREAD: Failure = { code: 'CLOSED', message: 'the thread of the backups has ended: see the log of this node' }
 const UNRESTORED: Failure = {
   code: 'CONFLICT',
@@ -72,6 +74,12 @@ export class NodeBackups implements BackupPort {
 
   get isRestoring(): boolean {
     return this.#state.isRestoring
+  }
+
+  /** How much of the log should stay in memory. The engine would have to read each older entry of a piece from its disk. */
+  get tailBytes(): number {
+    const { isCopy, memoryBytes = 0 } = this.#settings
+    return isCopy ? 0 : Math.min(Math.floor(TAIL_PART * memoryBytes), TAIL_BYTES)
   }
 
   get status(): BackupStatus {

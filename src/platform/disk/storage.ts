@@ -51,6 +51,8 @@ export interface StorageSettings {
   readonly ownsProcess?: boolean
   /** The part of their usual sizes that the caches get. Default: 1. */
   readonly cacheScale?: number
+  /** The least size of the log's cache. */
+  readonly tailBytes?: number
   /** Tells other programs of the application how to use this node. */
   readonly invitation?: Invitation | undefined
   /** Called whenever a piece of a large payload is stored on the disk or read from it. */
@@ -192,12 +194,12 @@ async function diskStorage(
 }
 
 function logOptionsOf(
-  { durability, notice, loaded, cacheScale = 1 }: StorageSettings,
+  { durability, notice, loaded, cacheScale = 1, tailBytes = 0 }: StorageSettings,
   manifest: ManifestStore,
 ): Pick<LogOptions, 'durability' | 'cacheBytes' | 'accept' | 'yieldTurn' | 'dropped'> {
   return {
     durability: durability === 'os' ? 'os' : 'disk',
-    cacheBytes: Math.ceil(CACHE_BYTES * cacheScale),
+    cacheBytes: Math.max(Math.ceil(CACHE_BYTES * cacheScale), tailBytes),
     accept: async (loss) => {
       await acceptLoss(manifest, loss)
       const remedy =

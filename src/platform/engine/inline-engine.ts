@@ -116,6 +116,7 @@ export async function startInlineEngine(
       cluster,
       ownsProcess,
       cacheScale: cacheScale(settings.memory),
+      tailBytes: backups?.tailBytes ?? 0,
       pieceUsed: () => reclaimer?.expectPieces(),
       notice: (message, code) => warn('disk', code, message),
     })
