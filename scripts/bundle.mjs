@@ -12,6 +12,7 @@ import { isolatedDeclarationSync } from 'rolldown/experimental'
 import { parseAst } from 'rolldown/parseAst'
 import { chunkNames } from './bundle/chunks.mjs'
 import { kafkaClient } from './bundle/kafka-client.mjs'
+import { nativeCipher } from './bundle/native-cipher.mjs'
 import { onDemand } from './bundle/on-demand.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -178,7 +179,7 @@ function writeModules(entries, plugins, output) {
     ...INPUT,
     input: Object.fromEntries(Object.entries(entries).map(([name, source]) => [name, `src/${source}.ts`])),
     external: Object.keys(peerDependenciesMeta),
-    plugins: [plainMsgpackr, kafkaClient, forBundlers, ...plugins],
+    plugins: [plainMsgpackr, kafkaClient, nativeCipher, forBundlers, ...plugins],
     preserveEntrySignatures: 'allow-extension',
     output: {
       ...output,

@@ -25,6 +25,7 @@ const BUNDLE_SETTINGS = [
   'scripts/bundle/chunks.mjs',
   'scripts/bundle/kafka-client.mjs',
   'scripts/bundle/loaded.cjs',
+  'scripts/bundle/native-cipher.mjs',
   'scripts/bundle/on-demand.mjs',
 ]
 

@@ -92,6 +92,10 @@ test.skipIf(!HAS_AGE)(
     for (const words of [[clear], [again, '--key', key], [`${folder}?key=${key}`]])
       expect(await troupe(['restore', '--dry-run', ...words])).toMatchObject({ code: 0, stderr: '' })
     expect((await troupe(['restore', '--dry-run', newest])).stderr).toMatch(/UNAUTHENTICATED.*is encrypted/s)
+    // The last byte belongs to the cipher's tag, so only the cipher can notice its change.
+    const sealed = readFileSync(again)
+    writeFileSync(again, sealed.with(-1, (sealed.at(-1) ?? 0) ^ 1))
+    expect((await troupe(['restore', '--dry-run', again, '--key', key])).stderr).toContain('DATA_DAMAGED')
   },
 )
 
