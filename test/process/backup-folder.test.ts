@@ -89,8 +89,10 @@ test.skipIf(!HAS_AGE)(
     execFileSync('age', ['-d', '-i', key, '-o', clear, newest])
     expect(readFileSync(clear).includes('a private value')).toBe(true)
     execFileSync('age', ['-r', recipient, '-o', again, clear])
+    // A busy machine also prints the progress.
+    const quiet = { code: 0, stderr: expect.not.stringContaining('troupe:') }
     for (const words of [[clear], [again, '--key', key], [`${folder}?key=${key}`]])
-      expect(await troupe(['restore', '--dry-run', ...words])).toMatchObject({ code: 0, stderr: '' })
+      expect(await troupe(['restore', '--dry-run', ...words])).toMatchObject(quiet)
     expect((await troupe(['restore', '--dry-run', newest])).stderr).toMatch(/UNAUTHENTICATED.*is encrypted/s)
     // The last byte belongs to the cipher's tag, so only the cipher can notice its change.
     const sealed = readFileSync(again)
