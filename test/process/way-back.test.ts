@@ -194,8 +194,9 @@ async function run(target: string, environment: Readonly<Record<string, string>>
     stop.abort()
     await client.close().catch(() => {})
     cluster = await campaign.start(3, backup)
-    const logged = (): string => /RESTORED.*/.exec(cluster.nodes.map(({ stderr }) => stderr).join('\n'))?.[0] ?? ''
-    await until(() => logged() !== '', WAIT_MS)
+    const logs = (): string => cluster.nodes.map(({ stderr }) => stderr).join('\n')
+    const logged = (): string => /RESTORED.*/.exec(logs())?.[0] ?? ''
+    await until(() => logged() !== '', WAIT_MS).catch(() => assert.fail(`the restore has not ended:\n${logs()}`))
     restored = logged()
     const [at, restoredAt] = [Date.parse(/as of ([\w:.-]+Z)/.exec(restored)?.[1] ?? ''), Date.now()]
     client = await campaign.connect(cluster.addresses)

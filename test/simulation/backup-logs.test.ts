@@ -129,6 +129,18 @@ test('a new cluster restores again if the owner has shipped more changes during 
   expect((await successor(target)).value).toBe('third')
 })
 
+test('a restore whose load gets no answer goes on without a second replay', async () => {
+  const { scene, archive } = await backedUp(HOURLY)
+  await writeAll(scene, 'second')
+  const [next, reads] = [await begin(6), vi.spyOn(archive, 'read')]
+  const { driver } = startKeeper(next, archive, { restores: true })
+  const restore = vi.spyOn(driver.backups, 'restore').mockRejectedValueOnce(new TroupeError('TIMEOUT', 'no answer'))
+  await next.pass(TAKEOVER_MS + 5000)
+  const pieces = reads.mock.calls.flatMap(([{ name }]) => (name.endsWith('.piece') ? name : []))
+  expect([await read(next), restore.mock.calls.length, pieces.length > 0]).toEqual(['second', 2, true])
+  expect(pieces).toEqual([...new Set(pieces)])
+})
+
 test('a restored cluster deletes no changes before it has a backup of its own', async () => {
   const plan = { everyMs: 10_000, keep: 1 }
   const { scene, archive } = await backedUp(plan)

@@ -8,7 +8,7 @@ import { type Pauses, pauseLength } from '../../base/backoff.ts'
 import { dateAt } from '../../base/calendar/date.ts'
 import { ignoreConflict, ignoring, isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import { pauseUnlessAborted } from '../../call/pause.ts'
+import { pause, pauseUnlessAborted } from '../../call/pause.ts'
 import { describeProgress, type RestoreProgress } from '../../contract/model/backup.ts'
 import { changesIn, foldersIn } from './changes.ts'
 import { type Listing, leadsPast, listingOf, refuseContested, type StoredBackup } from './history.ts'
@@ -149,7 +149,7 @@ export class FirstStart {
     { until, damaged }: { readonly until: WallMillis; readonly damaged?: StoredBackup | undefined },
     afterCheck?: () => Promise<void>,
   ): Promise<'restored' | 'damaged' | 'later'> {
-    const { driver, archive, signal, log } = this.#ports
+    const { archive, log } = this.#ports
     const name = `${backup.name} in ${archive.target}`
     this.#readings = 0
     const onProgress = (doneBytes: number, totalBytes: number): void =>
@@ -163,7 +163,7 @@ export class FirstStart {
     if (typeof past === 'string') return past === 'damaged' ? refuse() : past
     try {
       if (damaged !== undefined && !leadsPast(backup, past.at, damaged)) throw lacking(archive.target, damaged, past.at)
-      await driver.backups.restore(() => this.#read(past, afterCheck), { signal })
+      await this.#load(past, afterCheck)
     } catch (error) {
       if (this.#readings !== 1 || !isTroupeError(error, 'DATA_DAMAGED', 'INVALID_ARGUMENT')) throw error
       return refuse()
@@ -173,6 +173,20 @@ export class FirstStart {
     const message = `this new cluster has restored ${name}, as of ${dateAt(past.at).toISOString()}`
     log.add({ level: 'warn', module: 'backup', code: 'RESTORED', message })
     return 'restored'
+  }
+
+  /** Goes on after a call without an answer. Otherwise a busy cluster would repeat the whole replay, and might never end. */
+  async #load(past: PastBackup, afterCheck?: () => Promise<void>): Promise<unknown> {
+    const { driver, signal } = this.#ports
+    for (let failures = 0; ; this.#readings = 0) {
+      try {
+        return await driver.backups.restore(() => this.#read(past, afterCheck), { signal })
+      } catch (error) {
+        if (signal.aborted || !isTroupeError(error, ...WAITS)) throw error
+        this.#report(failureOf(error))
+        await pause(this.#ports, pauseLength(RETRIES, failures++), signal)
+      }
+    }
   }
 
   async *#read(backup: PastBackup, afterCheck?: () => Promise<void>): AsyncGenerator<Uint8Array> {
