@@ -51,6 +51,7 @@ export function recordedServices(): RecordedServices {
     reportNextChange: () => undefined,
     calendar: { lead: 0, doubt: 0 },
     isLive: () => false,
+    isMigrating: () => false,
     isOrdered: () => false,
     hasLease: (lease) => leases.has(lease),
   }
