@@ -195,6 +195,8 @@ test('troupe restore goes back to a time for good, shows what a target covers, a
     const refused = await troupe(['restore', folder, '--until', wrong, '--dry-run'])
     expect([refused.code === 0, refused.stderr]).toEqual([false, expect.stringMatching(/must .*covers\s+20/s)])
   }
+  // Without this file, the new cluster must wait until the old one's lease has expired.
+  rmSync(join(folder, readdirSync(folder).find((name) => name.endsWith('.ended')) ?? 'missing'))
   const { node, client, connect } = await startNode(folder)
   expect((await troupe(['restore', folder, '--until', time], connect)).code).toBe(0)
   expect((await client.map(things).get('key', LONG_TIMEOUT))?.value).toBe('a good value')
