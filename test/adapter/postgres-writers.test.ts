@@ -141,14 +141,20 @@ describe.skipIf(Postgres.programs() === undefined)('the writers of a map in Post
     const sql = await schemas.session()
     await (await schemas.open()).close()
     expect(await sql('SELECT a.least FROM @.about a')).toBe(6)
-    const age = 'UPDATE @.sightings SET at = at - 11000 WHERE id = 0'
+    const age = 'UPDATE @.sightings SET at = 0 WHERE id = 0'
     await sql(`UPDATE @.about SET least = 1; SELECT @.refuse_former(); ${age};
       SELECT @.poll(false, '{silence}', '{""}', '{0}', '{0}', '{0}'); SELECT @.refuse_former()`)
+    // The former program stays for as long as the test needs.
+    await sql('UPDATE @.sightings SET at = at + 3600000 WHERE id = 0')
     await sql(slowWrite('a'))
     const troupe = await schemas.open()
     const other = troupe.map(counts).set('b', 1)
     await schemas.untilBlocked()
-    await Promise.all([sql('COMMIT'), other, sql(age)])
+    await Promise.all([sql('COMMIT'), other])
+    const { seen } = watch(troupe, { from: '0' })
+    await until(() => seen.length === 2)
+    expect(seen.map(({ cursor }) => cursor)).toEqual(seen.map(({ revision }) => `${revision}`))
+    await sql(age)
     await until(async () => (await sql('SELECT a.least FROM @.about a')) === 6)
   })
 })

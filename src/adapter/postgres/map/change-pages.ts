@@ -40,7 +40,7 @@ export interface Page {
 
 interface Row {
   readonly revision: bigint
-  readonly place: number
+  readonly place: number | null
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
   readonly isExpired: boolean
@@ -69,7 +69,7 @@ export async function readPage(
   if (end?.key !== null) throw changesCompacted(map, at.after)
   const { base, seen } = at.onward
   const changes = rows.map(({ revision, place, key, value, isExpired }): Change => {
-    const cursor = seen + place === 1 ? `${revision}` : `${revision}-${revision - base}-${seen + place}`
+    const cursor = place === null ? `${revision}` : `${revision}-${revision - base}-${seen + place}`
     const change = { key: textOf(key ?? bytesOf('')), revision, cursor }
     return value === null
       ? { type: isExpired ? 'expired' : 'delete', ...change }
@@ -84,7 +84,7 @@ export async function readPage(
 }
 
 function nextOf(at: Position, { revision: after, place, isEnd, isQuiet }: Row): Position {
-  const plus = ({ base, seen }: Passed): Passed => ({ base, seen: seen + place })
+  const plus = ({ base, seen }: Passed): Passed => ({ base, seen: seen + (place ?? 0) })
   const [passed, round, none] = [plus(at.onward), plus(at.round), { base: after, seen: 0 }]
   if (!isEnd) return { after, ...passed, onward: passed, round }
   // A change that was committed during this read belongs to the next round, and may have overtaken one of this round.

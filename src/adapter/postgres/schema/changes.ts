@@ -1,5 +1,6 @@
 /** Contains the SQL of watches. They read a map only up to a revision below which no writer is under way. */
 
+import { SHARING_VERSION } from './former-drivers.ts'
 import { PLANNED, PLPGSQL } from './sql.ts'
 
 export const CHANGES: string = `
@@ -55,17 +56,21 @@ ${PLANNED} AS $$
 #variable_conflict use_column
 DECLARE
   top bigint := @.newest(in_map);
+  -- Former drivers cannot read a cursor with a count. While they run, no commit overtakes another.
+  is_shared boolean := (SELECT a.least FROM @.about a) >= ${SHARING_VERSION};
   each record;
   rows int := 0;
+  passed int := 0;
   bytes bigint := 0;
 BEGIN
-  place := 0; "isEnd" := true;
+  "isEnd" := true;
   FOR each IN SELECT c.*, c.key >= in_from AND (c.key < in_until) IS NOT FALSE AS is_wanted FROM @.changes c
     WHERE map = in_map AND c.revision > after AND c.revision <= top ORDER BY c.revision
   LOOP
-    place := place + 1;
+    passed := passed + 1;
     CONTINUE WHEN NOT each.is_wanted;
     revision := each.revision; key := each.key; value := each.value; "isExpired" := each.is_expired;
+    place := CASE WHEN is_shared THEN passed END;
     RETURN NEXT;
     rows := rows + 1; bytes := bytes + coalesce(octet_length(each.value), 0);
     "isEnd" := rows < 500 AND bytes < 4194304;
@@ -77,7 +82,7 @@ BEGIN
     IF seen > (SELECT count(*) FROM @.changes c WHERE map = in_map AND c.revision > base AND c.revision <= after) THEN RETURN; END IF;
   END IF;
   IF "isEnd" THEN revision := top; END IF;
-  key := NULL; value := NULL; "isQuiet" := @.last_change(in_map) = top;
+  place := passed; key := NULL; value := NULL; "isQuiet" := @.last_change(in_map) = top;
   RETURN NEXT;
 END $$;
 
