@@ -14,6 +14,8 @@ export interface BatchRules<Item, Answer> {
   readonly mostBytes: number
   /** How many batches of one name may be under way. With 1, calls take effect in their order. */
   readonly concurrency: number
+  /** From so many open calls on, two batches take half of them each: the server works on one while the other is answered. */
+  readonly halvesFrom?: number
   /**
    * When batches leave: after the present task, or at the end of the turn of the event loop. With `'full'` they also
    * leave as soon as one is full: all of them, so that it overtakes none.
@@ -193,8 +195,16 @@ export class Batcher<Item, Answer> {
     return line
   }
 
+  #isHalved(open: number): boolean {
+    return open >= (this.#rules.halvesFrom ?? Number.POSITIVE_INFINITY)
+  }
+
+  #hasRoom({ underWay, open }: Line<Item, Answer>): boolean {
+    return underWay < (this.#isHalved(open) ? 2 : this.#rules.concurrency)
+  }
+
   #schedule(line: Line<Item, Answer>): void {
-    if (line.underWay >= this.#rules.concurrency) return
+    if (!this.#hasRoom(line)) return
     if (this.#due.size === 0) {
       if (this.#rules.flush === 'microtask') queueMicrotask(this.#flush)
       else this.#ports.scheduler.defer(this.#flush)
@@ -206,13 +216,14 @@ export class Batcher<Item, Answer> {
     for (const line of this.#due) {
       this.#due.delete(line)
       line.bytes = 0
-      while (line.ready.length > 0 && line.underWay < this.#rules.concurrency) void this.#send(line, this.#take(line))
+      while (line.ready.length > 0 && this.#hasRoom(line)) void this.#send(line, this.#take(line))
     }
   }
 
   /** Takes the calls of the next batch: as many as fit, and of each group the oldest ones. Ended calls need no room. */
-  #take({ ready, groups }: Line<Item, Answer>): BatchedCall<Item, Answer>[] {
-    const { mostCalls, mostBytes, uniqueOf, groupOf } = this.#rules
+  #take({ ready, groups, open }: Line<Item, Answer>): BatchedCall<Item, Answer>[] {
+    const { mostBytes, uniqueOf, groupOf } = this.#rules
+    const mostCalls = Math.min(this.#rules.mostCalls, this.#isHalved(open) ? open / 2 : Number.POSITIVE_INFINITY)
     const taken: BatchedCall<Item, Answer>[] = []
     const keys = new Set<string | undefined>()
     let [count, bytes] = [0, 0]

@@ -89,6 +89,8 @@ export interface Shards {
   isDown?(shard: number): boolean
   /** @internal Whether the node of this program is slow, so that others should run the entities. Default: never. */
   isSlow?(): boolean
+  /** @internal Whether programs may divide the shards further: any keys commit together, and all tokens are in order. */
+  readonly isDivisible?: boolean
   /** Whether the answers of `isNear` never change, so that a program asks only once. Default false. */
   readonly isSettled?: boolean
 }

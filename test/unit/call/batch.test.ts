@@ -103,3 +103,12 @@ test('the rules can refuse a call, and learn of the end of each admitted one, al
   expect(await Promise.all(results)).toEqual(['CLOSED', 'CLOSED', 'OVERLOADED'])
   expect(ended).toEqual([1, 2])
 })
+
+test('many calls are divided between two batches, and few are not', async () => {
+  const { sent, add, answerAll } = start({ mostCalls: 10, concurrency: 4, halvesFrom: 4 })
+  for (const items of ['abc', 'defgh']) {
+    for (const item of items) void add(item)
+    await answerAll()
+  }
+  expect(sent).toEqual(['q: a,b,c', 'q: d,e,f', 'q: g,h'])
+})

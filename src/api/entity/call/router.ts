@@ -7,12 +7,12 @@ import { LISTENERS } from '../../../call/aborts.ts'
 import { forCaller } from '../../../call/caller-stack.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
 import { IDEMPOTENT, retry } from '../../../call/retry.ts'
-import type { Shards } from '../../../contract/contract.ts'
 import { outsideOnly } from '../../../contract/errors.ts'
 import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { unsupported } from '../../../contract/middleware/lacking.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
+import { Division } from '../owner/division.ts'
 import { Ownership, type OwnershipParts } from '../owner/ownership.ts'
 import type { CallReceiver, EntityNetwork } from '../peer/network.ts'
 import type { OtherProgram } from '../peer/program.ts'
@@ -42,8 +42,8 @@ export class EntityRouter implements Route, Caller, CallReceiver {
   /** The shards that this program runs. Undefined if this program does not run the definition. */
   ownership: Ownership | undefined
   readonly #deadlines: Deadlines<EntityCall>
-  readonly #shards: Promise<Shards>
-  #shardOf: Shards['shardOf'] | undefined
+  readonly #shards: Promise<Pick<OwnershipParts, 'shards' | 'division'>>
+  #division: Division | undefined
   /** Why no entity can be found, for example because the driver lacks a method. */
   #failure: { readonly error: unknown } | undefined
   /** The calls for which no program is known, by shard. */
@@ -118,7 +118,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
       call.reject(closed.aborted ? closed.reason : this.#failure?.error)
       return
     }
-    if (call.shard === NO_SHARD) call.shard = this.#shardOf?.(call.id) ?? NO_SHARD
+    call.shard = this.#shardOf(call.id)
     const { shard } = call
     const owned = this.ownership?.homeOf(shard, call.id)
     if (owned?.takes(call) === true) {
@@ -188,11 +188,11 @@ export class EntityRouter implements Route, Caller, CallReceiver {
   }
 
   runOf(id: string): EntityRun | undefined {
-    return this.ownership?.homeOf(this.#shardOf?.(id) ?? NO_SHARD, id)?.residents.runOf?.(id)
+    return this.ownership?.homeOf(this.#shardOf(id), id)?.residents.runOf?.(id)
   }
 
   receive(call: Request): void {
-    const owned = this.ownership?.homeOf(this.#shardOf?.(call.id) ?? NO_SHARD, call.id)
+    const owned = this.ownership?.homeOf(this.#shardOf(call.id), call.id)
     if (owned?.takes(call) === true) owned.residents.add(call)
     else call.moved()
   }
@@ -204,7 +204,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
       this.#resend(shard)
       this.#scheduleSweep()
     }
-    this.ownership = new Ownership({ definition: this.definition, parts, network, shards: await this.#shards, opened })
+    this.ownership = new Ownership({ definition: this.definition, parts, network, ...(await this.#shards), opened })
     if (this.#hasResigned) this.ownership.end()
     this.ownership.begin()
   }
@@ -235,16 +235,26 @@ export class EntityRouter implements Route, Caller, CallReceiver {
       call.shard === shard && this.network.directory.keeperOf(this.entity, call.id) !== from
     if (from !== undefined && from !== owner) this.#recall(from, hasMoved)
     this.#resend(shard)
+    for (const rival of this.#division?.rivalsOf(shard) ?? []) this.#resend(rival)
   }
 
-  async #learnShards(): Promise<Shards> {
+  async division(): Promise<Division> {
+    return (await this.#shards).division
+  }
+
+  #shardOf(id: string): number {
+    return this.#division?.shardOf(id) ?? NO_SHARD
+  }
+
+  async #learnShards(): Promise<Pick<OwnershipParts, 'shards' | 'division'>> {
     const { parts } = this
     const shards = await retry(parts, IDEMPOTENT, parts.closed, () =>
       parts.driver.transactions.shards(this.definition.map, { timeout: LONGEST_MS }),
     )
-    this.#shardOf = (id) => shards.shardOf(id)
+    const division = new Division(shards, (shard) => this.network.directory.tokenOf(this.entity, shard))
+    this.#division = division
     this.#resend(NO_SHARD)
-    return shards
+    return { shards, division }
   }
 
   #resend(shard: number): void {

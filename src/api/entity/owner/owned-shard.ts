@@ -10,6 +10,7 @@ import { GroupCommit } from '../run/group-commit.ts'
 import type { EntityShard } from '../run/instance.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
+import type { Division } from './division.ts'
 import type { Group, Stragglers } from './stragglers.ts'
 
 /** How long a busy shard takes calls after a handover has failed, if the next one is not urgent. */
@@ -56,6 +57,7 @@ interface OwnedShardParts {
   }
   readonly unanswered: EntityShard['unanswered']
   readonly stragglers: Stragglers
+  readonly division: Division
   /** Whether this program gives all its shards up. */
   readonly isEnding: () => boolean
   /** Tells the other programs that a straggler stays here, or no longer does. */
@@ -67,8 +69,9 @@ interface OwnedShardParts {
 }
 
 export class OwnedShard implements EntityShard {
-  /** The position of the shard in `Shards.keys`. */
+  /** The position of the shard in `Shards.keys`, or the number of a part. */
   readonly number: number
+  readonly division: Division
   readonly residents: Residents
   readonly definition: EntityDefinition
   readonly parts: OwnedShardParts['parts']
@@ -115,6 +118,7 @@ export class OwnedShard implements EntityShard {
     this.definition = ports.definition
     this.parts = ports.parts
     this.number = ports.number
+    this.division = ports.division
     this.isEnding = ports.isEnding
     this.#hold = hold
     this.stragglers = ports.stragglers

@@ -5,11 +5,12 @@ import { isTroupeError } from '../../../base/error.ts'
 import { type Millis, nextBeat, type TimePorts, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
-import { isTransient, retryDelay } from '../../../call/retry.ts'
+import { isTransient, retry, retryDelay, SHORT_PAUSES } from '../../../call/retry.ts'
 import type { Hold, Shards } from '../../../contract/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { type EntityNetwork, type OwnerEvents, PAUSE_LIMIT_MS } from '../peer/network.ts'
 import type { Offer, OtherProgram } from '../peer/program.ts'
+import { type Division, PARTS, withPermit } from './division.ts'
 import { OwnedShard } from './owned-shard.ts'
 import { planOf, SLOW } from './plan.ts'
 import { type Group, lockOf, Stragglers } from './stragglers.ts'
@@ -51,6 +52,7 @@ export interface OwnershipParts {
   readonly parts: OwnedShard['parts']
   readonly network: EntityNetwork
   readonly shards: Shards
+  readonly division: Division
   /** Called when this program begins to run a shard, or takes its calls again after a handover has failed. */
   readonly opened: (shard: number) => void
 }
@@ -58,6 +60,8 @@ export interface OwnershipParts {
 interface Acquired {
   readonly hold: Hold
   readonly stragglers: Stragglers
+  /** Orders the owners of a shard and of its parts. */
+  readonly token: bigint
 }
 
 export class Ownership implements OwnerEvents {
@@ -68,7 +72,11 @@ export class Ownership implements OwnerEvents {
   readonly #definition: EntityDefinition
   readonly #parts: OwnershipParts['parts']
   readonly #network: EntityNetwork
-  readonly #shards: Shards
+  readonly #division: Division
+  /** Whether the plan is for the parts of shards. */
+  #isDivided = false
+  /** The token with which this program has announced each of its shards. */
+  readonly #tokens: bigint[] = []
   readonly #opened: (shard: number) => void
   /** The other programs that can run entities of this definition, by id. */
   readonly #others = new Map<string, Offer>()
@@ -96,11 +104,11 @@ export class Ownership implements OwnerEvents {
   #isLeaving = false
   #isEnding = false
 
-  constructor({ definition, parts, network, shards, opened }: OwnershipParts) {
+  constructor({ definition, parts, network, shards, division, opened }: OwnershipParts) {
     this.#definition = definition
     this.#parts = parts
     this.#network = network
-    this.#shards = shards
+    this.#division = division
     this.#opened = opened
     this.#nearShards = new NearShards(shards, parts, parts.closed, (near) => {
       for (const program of network.programs) network.tellNear(program, definition.name, near)
@@ -146,7 +154,17 @@ export class Ownership implements OwnerEvents {
     for (const owned of [...this.ownedShards, ...this.#parted])
       for (const id of owned?.kept ?? []) this.#network.keeps(name, id, true, [program])
     for (const [shard, owned] of this.ownedShards.entries())
-      if (owned?.isHeld === true) this.#network.tellOwner(program, name, shard, owned.fence.token)
+      if (owned?.isHeld === true) this.#network.tellOwner(program, name, shard, this.#tokens[shard] ?? 0n)
+    this.reviewDivision()
+  }
+
+  reviewDivision(): void {
+    if (this.#wantsParts !== this.#isDivided) this.#updateSoon()
+  }
+
+  get #wantsParts(): boolean {
+    if (!this.#division.isWantedBy(this.#others.size + 1)) return false
+    return Array.from(this.#network.programs).every(({ knowsParts }) => knowsParts)
   }
 
   joined(id: string, offer: Offer): void {
@@ -183,6 +201,7 @@ export class Ownership implements OwnerEvents {
 
   /** Handles the news that a program runs the shard from now on. */
   moved(shard: number, to: string): void {
+    this.reviewDivision()
     for (const parted of this.#parted) if (parted.number === shard) parted.repeatFreed()
     if (this.#taken.delete(shard) && to !== this.#network.id) this.#update()
     const recipient = this.#recipients.get(shard)
@@ -203,7 +222,7 @@ export class Ownership implements OwnerEvents {
 
   /** Takes a shard that another program has asked this one to run. */
   take(shard: number): void {
-    if (this.#taken.has(shard)) return
+    if (this.#taken.has(shard) || !this.#isPlanned(shard)) return
     this.#taken.add(shard)
     this.#update()
   }
@@ -267,11 +286,11 @@ export class Ownership implements OwnerEvents {
   }
 
   async #leave(shard: number, owned: OwnedShard, to: string, isUrgent: boolean): Promise<void> {
-    if (await owned.leave(to, isUrgent)) this.#open(shard, owned)
+    if (await owned.leave(to, isUrgent)) this.#open(shard)
   }
 
-  #open(shard: number, owned: OwnedShard): void {
-    this.#network.owns(this.#definition.name, shard, owned.fence.token)
+  #open(shard: number): void {
+    this.#network.owns(this.#definition.name, shard, this.#tokens[shard] ?? 0n)
     this.#opened(shard)
   }
 
@@ -296,9 +315,17 @@ export class Ownership implements OwnerEvents {
 
   #update(): void {
     if (this.#isEnding || !this.#isBegun) return
-    const { keys } = this.#shards
-    this.#plan = planOf(keys.length, [this.#network.id, ...this.#others.keys()], this.#near)
-    for (const shard of keys.keys()) {
+    const { wholes } = this.#division
+    const [programs, wasDivided] = [[this.#network.id, ...this.#others.keys()], this.#isDivided]
+    this.#isDivided = this.#wantsParts
+    this.#plan = this.#isDivided
+      ? [...Array.from({ length: wholes }, () => []), ...planOf(wholes * PARTS, programs)]
+      : planOf(wholes, programs, this.#near)
+    if (this.#isDivided !== wasDivided) {
+      this.#taken.clear()
+      for (const [shard, owned] of this.ownedShards.entries()) if (owned !== undefined) void this.#retire(shard, owned)
+    }
+    for (const shard of new Set([...this.#plan.keys(), ...this.#waits.keys()])) {
       const wait = this.#waits.get(shard)
       if (this.#isCandidate(shard)) {
         if (wait === undefined) void this.#own(shard)
@@ -307,7 +334,21 @@ export class Ownership implements OwnerEvents {
     this.#ask()
   }
 
+  /** Whether the plan has this shard or part. */
+  #isPlanned(shard: number): boolean {
+    return shard >= this.#division.wholes === this.#isDivided
+  }
+
+  /** Gives up a shard for its parts, or a part for its shard. It leaves no stragglers, for which all those would wait. */
+  async #retire(shard: number, owned: OwnedShard): Promise<void> {
+    while (!this.#isPlanned(shard) && owned.isHeld && !this.#isEnding && !this.#parts.closed.aborted) {
+      await this.#leave(shard, owned, '', true)
+      await pause(this.#parts, LEAVE_MS)
+    }
+  }
+
   #isCandidate(shard: number): boolean {
+    if (!this.#isPlanned(shard)) return false
     return this.#taken.has(shard) || this.#plan[shard]?.slice(0, CANDIDATES).includes(this.#network.id) === true
   }
 
@@ -316,7 +357,7 @@ export class Ownership implements OwnerEvents {
     if (this.#asking !== undefined) return
     const { id } = this.#network
     const { clock, scheduler, closed } = this.#parts
-    const missing = [...this.#shards.keys.keys()].filter(
+    const missing = [...this.#plan.keys()].filter(
       (shard) => this.ownedShards[shard] === undefined && (this.#plan[shard]?.[0] === id || this.#taken.has(shard)),
     )
     if (missing.length === 0 || this.#others.size === 0 || this.#isEnding || closed.aborted) return
@@ -349,10 +390,11 @@ export class Ownership implements OwnerEvents {
     if (!closed.aborted && this.#isCandidate(shard)) this.#update()
   }
 
-  async #hold(shard: number, { hold, stragglers }: Acquired): Promise<void> {
+  async #hold(shard: number, { hold, stragglers, token }: Acquired): Promise<void> {
     const askSuccessors = (handler?: string): readonly string[] => this.#askSuccessors(shard, owned, handler)
     const ports = {
       number: shard,
+      division: this.#division,
       definition: this.#definition,
       parts: this.#parts,
       unanswered: this.#network.unanswered,
@@ -364,9 +406,10 @@ export class Ownership implements OwnerEvents {
     }
     const owned: OwnedShard = new OwnedShard(ports, hold)
     this.ownedShards[shard] = owned
-    this.#open(shard, owned)
+    this.#tokens[shard] = token
+    this.#open(shard)
     this.#failures.delete(shard)
-    if (this.#isEnding) void this.#giveUp(shard, owned)
+    void (this.#isEnding ? this.#giveUp(shard, owned) : this.#retire(shard, owned))
     const since = this.#parts.clock.now()
     const to = await owned.ended
     if (this.#parts.clock.now() - since > STEADY_MS) this.#ttl = TTL_MS
@@ -380,27 +423,43 @@ export class Ownership implements OwnerEvents {
   }
 
   async #acquire(shard: number, signal: AbortSignal): Promise<Acquired> {
-    const parts = this.#parts
+    const [parts, division] = [this.#parts, this.#division]
     const options = { permits: 1, of: 1, lockDelay: 0, wait: true, value: parts.codec.encode(this.#network.id) }
     for (let round = 0; ; round++) {
       signal.throwIfAborted()
-      const place = { definition: this.#definition, key: this.#shards.keys[shard] ?? '', ttl: this.#ttl }
+      const placeOf = (each: number) => ({ definition: this.#definition, key: division.keyOf(each), ttl: this.#ttl })
+      const [place, rivals] = [placeOf(shard), division.rivalsOf(shard).map(placeOf)]
+      const lasting = {
+        ...options,
+        ttl: this.#ttl,
+        pauseLimit: PAUSE_LIMIT_MS,
+        signal,
+        timeout: Number.POSITIVE_INFINITY,
+      }
       let hold: Hold | undefined
       try {
-        hold = await parts.driver.locks.acquire(lockOf(place), {
-          ...options,
-          ttl: this.#ttl,
-          pauseLimit: PAUSE_LIMIT_MS,
-          signal,
-          timeout: Number.POSITIVE_INFINITY,
-        })
-        const stragglers = new Stragglers(parts, place, hold)
-        await stragglers.read(signal)
-        return { hold, stragglers }
+        hold = await parts.driver.locks.acquire(lockOf(place), lasting)
+        let { token } = hold
+        if (shard >= division.wholes) {
+          const whole = lockOf(placeOf(shard % division.wholes))
+          const ask = () => parts.driver.locks.acquire(whole, { ...lasting, of: PARTS, wait: false })
+          const permit = await retry(parts, { ...SHORT_PAUSES, isTransient: isRivalled }, signal, ask)
+          hold = withPermit(hold, permit)
+          // A later owner of the part may have an earlier permit.
+          hold.lost.throwIfAborted()
+          token = permit.token
+        }
+        const fence = hold
+        const stragglers = new Stragglers(parts, place, fence)
+        await Promise.all([
+          stragglers.read(signal),
+          ...rivals.map((each) => new Stragglers(parts, each, fence).outlast(signal)),
+        ])
+        return { hold, stragglers, token }
       } catch (error) {
         hold?.release({}).catch(() => {})
         signal.throwIfAborted()
-        if (isTransient(error)) this.#failures.delete(shard)
+        if (isTransient(error) || isRivalled(error)) this.#failures.delete(shard)
         else this.#refusedLock(shard, error)
       }
       const delay = this.#failures.has(shard) ? withJitter(REFUSED_MS, parts.random) : retryDelay(parts, round)
@@ -416,6 +475,11 @@ export class Ownership implements OwnerEvents {
     const message = `this program cannot run entity '${this.#definition.name}', because the engine refuses its lock: ${why}`
     this.#parts.log?.add({ level: 'error', module: 'entities', code, message })
   }
+}
+
+/** The lock of a shard is refused while its parts have it, and the other way round. */
+function isRivalled(error: unknown): boolean {
+  return isTroupeError(error, 'CONFLICT', 'LOCKED', 'LEASE_LOST')
 }
 
 /**

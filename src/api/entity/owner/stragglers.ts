@@ -66,6 +66,15 @@ export class Stragglers {
       for (const id of ids) this.awaited.set(id, label)
   }
 
+  /** Waits until all stragglers are free, and removes the list. */
+  async outlast(signal: AbortSignal): Promise<void> {
+    await this.read(signal)
+    if (this.awaited.size === 0) return
+    await Promise.all(Array.from(this.#groups, ([label]) => this.#passLock(label, signal)))
+    signal.throwIfAborted()
+    await this.#commit({ type: 'delete', ...this.#list })
+  }
+
   /** Calls `arrived` for each straggler once it is free, and removes the list after the last one. */
   follow(signal: AbortSignal, arrived: (id: string) => void): void {
     this.#follower = { signal, arrived }

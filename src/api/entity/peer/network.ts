@@ -42,6 +42,8 @@ export interface OwnerEvents {
   freed(shard: number, label: string, ids: readonly string[]): void
   /** Called when other shards are near a program; see `Shards.isNear`. */
   moveNear(program: string, shards: ReadonlySet<number>): void
+  /** Called when the programs may want to divide the shards, or to join them again. */
+  reviewDivision(): void
   /** Tells another program which shards run here, and which are near this program. */
   announce(program: OtherProgram): void
 }
@@ -110,7 +112,7 @@ export class EntityNetwork implements PeerHandler {
    * them.
    */
   join(): void {
-    const info: JoinInfo = { id: this.id, offers: this.#offers }
+    const info: JoinInfo = { id: this.id, offers: this.#offers, knowsParts: true }
     try {
       this.#membership = this.#parts.driver.peers.join(this.#parts.room, this.#parts.codec.encode(info), this)
       this.#membership.ready.catch(() => {})
@@ -247,6 +249,7 @@ export class EntityNetwork implements PeerHandler {
     this.#answered.left(program.id)
     this.directory.left(program)
     for (const name of program.offers.keys()) this.#receiverOf(name)?.ownership?.left(program.id)
+    for (const { name } of this.#offers) this.#receiverOf(name)?.ownership?.reviewDivision()
     for (const call of program.takeAllSent()) call.lost()
     if (program.received.size === 0) return
     // The program can no longer cancel its calls, so a handler that never settles would block its entity for ever.
@@ -376,6 +379,10 @@ class Directory {
 
   ownerOf(definition: string, shard: number): OtherProgram | undefined {
     return this.#owners.get(definition)?.[shard]?.program
+  }
+
+  tokenOf(definition: string, shard: number): number {
+    return this.#owners.get(definition)?.[shard]?.token ?? 0
   }
 
   /** Notes the owner of a shard. Returns false if a later owner is known, whose lock has a higher fencing token. */

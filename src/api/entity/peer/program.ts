@@ -30,6 +30,8 @@ export interface JoinInfo {
   /** The id of the program. It stays the same when the program loses its connection and joins again. */
   readonly id: string
   readonly offers: readonly Offer[]
+  /** Programs of version 0.5.0 do not know the parts of shards. */
+  readonly knowsParts?: true
 }
 
 /** A call that was sent to another program. */
@@ -50,6 +52,7 @@ export interface Sent {
 export class OtherProgram extends PeerLink<Sent, Abortable & { readonly noted?: (() => void) | undefined }> {
   readonly id: string
   readonly offers: ReadonlyMap<string, Offer>
+  readonly knowsParts: boolean
   /** The shards that are near the other program, by definition; see `Shards.isNear`. */
   readonly near: Map<string, ReadonlySet<number>> = new Map()
   /** The origin of the next call of the other program. */
@@ -58,10 +61,11 @@ export class OtherProgram extends PeerLink<Sent, Abortable & { readonly noted?: 
   /** Where the present signal (a message to the other program) begins in the buffer. */
   #start = 0
 
-  constructor(peer: Peer, { id, offers }: JoinInfo) {
+  constructor(peer: Peer, { id, offers, knowsParts }: JoinInfo) {
     super()
     this.open(peer)
     this.id = id
+    this.knowsParts = knowsParts === true
     this.offers = new Map(offers.map((offer) => [offer.name, offer]))
   }
 

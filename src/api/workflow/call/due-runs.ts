@@ -15,9 +15,9 @@ export async function dueRuns(
   const { workflow } = store
   const { entity, parts, network } = router
   const { directory } = network
-  const shards = store.shards ?? (await store.learnShards())
+  const division = await router.division()
   const ownedHere = (shard: number) => router.ownership?.ownedShards[shard]
-  for (const shard of shards.keys.keys()) {
+  for (const shard of division.inEffect) {
     const failure = router.ownership?.failureOf(shard)
     if (failure !== undefined) throw failure.error
     const isOpen = ownedHere(shard)?.residents.isRecovering ?? directory.ownerOf(entity, shard) === undefined
@@ -27,7 +27,7 @@ export async function dueRuns(
   const scan = { ...options, reverse: false, limit: Number.POSITIVE_INFINITY }
   for await (const entry of parts.driver.maps.scan(INDEX, { from, until: endOfPrefix(from) }, scan)) {
     const { id } = summaryOf(entry)
-    const shard = shards.shardOf(id)
+    const shard = division.shardOf(id)
     const other = directory.keeperOf(entity, id) ?? (ownedHere(shard) ? undefined : directory.ownerOf(entity, shard))
     if (other === undefined || parts.activity?.follows(workflow, id) !== false) return `${store.nameOf(id)} is running`
   }

@@ -83,8 +83,8 @@ export class ShardRuns implements Residents, Home {
       for (const resident of this.#residents.values()) resident.noteStop()
     }
     this.#unlisten = [onAbort(parts.closed, () => this.close()), onAbort(parts.ending, leave)]
-    this.#recovery = new Recovery(this, shard.number, {
-      has: (id) => this.#has(id),
+    this.#recovery = new Recovery(this, shard.number % shard.division.wholes, {
+      has: (id) => this.#has(id) && shard.division.covers(shard.number, id),
       load: (id) => this.#residentOf(id).recover(),
     })
     void this.#recovery.all().then(() => {
