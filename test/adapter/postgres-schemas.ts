@@ -33,8 +33,8 @@ export class Schemas {
     return postgres(this.server.address, { schema: this.name, ...options })
   }
 
-  async open(options?: Omit<Parameters<typeof open>[0], 'driver'>) {
-    const troupe = await open({ ...options, driver: this.driver() })
+  async open(options?: Omit<Parameters<typeof open>[0], 'driver'>, driver = this.driver()) {
+    const troupe = await open({ ...options, driver })
     onTestFinished(() => troupe.close())
     return troupe
   }

@@ -45,6 +45,7 @@ import { PostgresTopics } from './topic/topics.ts'
 import { PostgresTransactions } from './transaction/transactions.ts'
 import type { AnyPostgresTransaction, SequelizeTransaction } from './within/libraries.ts'
 import { OwnTransactions } from './within/own-transactions.ts'
+import { sharedFinishes } from './write/shared-finishes.ts'
 import { PostgresWrites } from './write/writes.ts'
 
 /** Options of the driver for PostgreSQL. */
@@ -195,7 +196,7 @@ function driverOf(parts: PostgresParts, { codec, historyMs, confirmReads, connec
   const leases = new PostgresLeases(parts, writes)
   const locks = new PostgresLocks(parts, leases)
   let cleanUp: (() => Promise<unknown>) | undefined
-  const queues = new PostgresQueues({ ...parts, writes })
+  const queues = new PostgresQueues({ ...parts, writes, finishes: sharedFinishes(database) })
   const messages = new PostgresMessages(parts)
   const peers = new PostgresPeers(parts)
   const schedules = new PostgresSchedules(parts)

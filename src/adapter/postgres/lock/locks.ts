@@ -131,7 +131,7 @@ export class PostgresLocks implements Locks, Elections {
       const values = [holder, bytesOf(name), permits, of, value, term, Math.ceil(lockDelay), wait]
       return this.#database.run(ACQUIRE, values, signal)
     }
-    for (;;) {
+    for (let hasWaited = false; ; hasWaited = true) {
       const [row] = await denials.poll(ask, signal)
       latency.note(sentAt)
       const { token = null, other = null } = row ?? {}
@@ -139,6 +139,8 @@ export class PostgresLocks implements Locks, Elections {
       // Ask for a longer term if the server is so slow that the lock might be lost before its first renewal.
       if (token !== null && termNow() > 2 * term) continue
       if (token !== null) {
+        // The next call in the line may fit too.
+        if (hasWaited && permits < of) this.#notifier.notify(topicOf('lock', name))
         const kept = this.#leases.keep(holder, options, { sentAt, term })
         return {
           name,
@@ -152,7 +154,7 @@ export class PostgresLocks implements Locks, Elections {
       if (row?.mayBeFree === true) continue
       if (!wait) throw new TroupeError('LOCKED', `the lock '${name}' is held: try again later, or wait for it`)
       if (options.pauseLimit !== undefined) this.#leases.carryPlace(holder, ttl)
-      await this.#waiters.wait({ holder, topic: topicOf('lock', name), ttl }, signal)
+      await this.#waiters.wait({ holder, name, ttl }, signal)
     }
   }
 

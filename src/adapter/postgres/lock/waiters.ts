@@ -5,18 +5,23 @@ import { orAborted } from '../../../call/pause.ts'
 import { BACKGROUND_TIME } from '../../shared/time.ts'
 import type { Wakeup } from '../../shared/wakeup.ts'
 import type { Database, Statement } from '../connection/database.ts'
-import { numbersArray } from '../connection/encoding.ts'
-import type { PostgresNotifier } from '../connection/notifier.ts'
+import { bytesArray, bytesOf, numbersArray } from '../connection/encoding.ts'
+import { type PostgresNotifier, topicOf } from '../connection/notifier.ts'
 import type { PostgresPoll, Question } from '../connection/poll.ts'
 import type { PostgresParts } from '../part/parts.ts'
 
 const KEEP_WAITING: Statement = { text: 'SELECT @.keep_waiting($1) AS holder', isWrite: false, isUnlogged: true }
+const NEXT_HOLDERS: Statement = {
+  text: 'SELECT @.next_holder(name) AS holder FROM unnest($1::bytea[]) name',
+  isWrite: false,
+  isUnlogged: true,
+  isPrepared: true,
+}
 
 /** A call that has a place in the line of a lock. */
 export interface Waiter {
   readonly holder: bigint
-  /** The topic of the lock's notifications. */
-  readonly topic: string
+  readonly name: string
   readonly ttl: Millis
 }
 
@@ -24,12 +29,17 @@ export class LockWaiters {
   readonly #database: Database
   readonly #notifier: PostgresNotifier
   readonly #poll: PostgresPoll
-  /** The waiting calls, each with the function that ends its wait. */
-  readonly #waiting = new Map<Waiter, () => void>()
-  /** The number of waiting calls for each topic. */
-  readonly #topics = new Map<string, number>()
+  /** The waiting calls by their holders, each with the function that ends its wait. */
+  readonly #waiting = new Map<bigint, Waiter & { readonly end: () => void }>()
+  /** The number of waiting calls for each lock. */
+  readonly #names = new Map<string, number>()
   #wakeup: Wakeup | undefined
   #isLooking = false
+  /** Whether the poll has found work for some call. A notification concerns only the first one of a line. */
+  #isAnyDue = false
+  /** The shortest `ttl` of a waiting call, as of the last poll. */
+  #shortest: Millis = Number.POSITIVE_INFINITY
+  #endPoll: (() => void) | undefined
 
   constructor({ database, notifier, poll }: PostgresParts) {
     this.#poll = poll
@@ -39,51 +49,66 @@ export class LockWaiters {
 
   /** Keeps the call's place in the line. Resolves when the call should ask for its lock again. */
   async wait(waiter: Waiter, signal: AbortSignal): Promise<void> {
-    const { topic } = waiter
-    const wakeup = this.#notifier.add(topic, this.#wakeup)
+    const { holder, name, ttl } = waiter
+    const wakeup = this.#notifier.add(topicOf('lock', name), this.#wakeup)
     this.#wakeup = wakeup
-    this.#topics.set(topic, (this.#topics.get(topic) ?? 0) + 1)
-    const mayAsk = new Promise<void>((resolve) => void this.#waiting.set(waiter, resolve))
+    this.#names.set(name, (this.#names.get(name) ?? 0) + 1)
+    const mayAsk = new Promise<void>((end) => void this.#waiting.set(holder, { ...waiter, end }))
+    if (ttl < this.#shortest || this.#endPoll === undefined) this.#joinPoll(ttl, wakeup)
     // Look at once, because the lock may have become free since the call has asked.
     wakeup.wake()
     if (!this.#isLooking) void detached(BACKGROUND_TIME.scheduler, () => this.#look(wakeup))
     try {
       await orAborted(mayAsk, signal)
     } finally {
-      this.#waiting.delete(waiter)
+      this.#waiting.delete(holder)
       if (this.#waiting.size === 0) wakeup.wake()
-      const others = (this.#topics.get(topic) ?? 1) - 1
-      if (others > 0) this.#topics.set(topic, others)
-      else if (this.#topics.delete(topic)) this.#notifier.remove(topic, wakeup)
+      const others = (this.#names.get(name) ?? 1) - 1
+      if (others > 0) this.#names.set(name, others)
+      else if (this.#names.delete(name)) this.#notifier.remove(topicOf('lock', name), wakeup)
     }
   }
 
-  #questions(): readonly Question[] {
-    const places = Array.from(this.#waiting.keys(), ({ holder }): Question => ({ kind: 'place', numbers: [holder] }))
-    return [{ kind: 'silence' }, ...places]
+  #joinPoll(ttl: Millis, wakeup: Wakeup): void {
+    const questions = (): readonly Question[] => {
+      const all = [...this.#waiting.values()]
+      this.#shortest = all.reduce((least, each) => Math.min(least, each.ttl), Number.POSITIVE_INFINITY)
+      return [{ kind: 'silence' }, ...all.map(({ holder }): Question => ({ kind: 'place', numbers: [holder] }))]
+    }
+    const due = (): void => {
+      this.#isAnyDue = true
+      wakeup.nudge()
+    }
+    this.#shortest = ttl
+    this.#endPoll?.()
+    this.#endPoll = this.#poll.watch(questions, due, () => Math.min(this.#shortest / 3, this.#notifier.lookMs))
   }
 
   async #look(wakeup: Wakeup): Promise<void> {
     const { closing } = this.#database.calls
     this.#isLooking = true
     while (this.#waiting.size > 0 && !closing.aborted) {
-      let shortest = Number.POSITIVE_INFINITY
-      for (const { ttl } of this.#waiting.keys()) shortest = Math.min(shortest, ttl)
-      const end = this.#poll.watch(
-        () => this.#questions(),
-        () => wakeup.nudge(),
-        () => Math.min(shortest / 3, this.#notifier.lookMs),
-      )
       await wakeup.rest(closing)
-      end()
-      const asked = [...this.#waiting]
-      if (asked.length === 0) break
-      const holders = numbersArray(asked.map(([{ holder }]) => holder))
+      if (this.#waiting.size === 0) break
       // After a failure, each call asks by itself, and so learns the error.
-      const rows = await this.#database.attempt<{ holder: bigint }>(KEEP_WAITING, [holders], closing).catch(() => [])
-      const blocked = new Set(rows.map(({ holder }) => holder))
-      for (const [waiter, end] of asked) if (!blocked.has(waiter.holder) && this.#waiting.delete(waiter)) end()
+      for (const holder of await this.#ready(closing).catch(() => [...this.#waiting.keys()])) {
+        this.#waiting.get(holder)?.end()
+        this.#waiting.delete(holder)
+      }
     }
+    this.#endPoll?.()
+    this.#endPoll = undefined
     this.#isLooking = false
+  }
+
+  /** Returns the holders that should ask for their locks again. */
+  async #ready(signal: AbortSignal): Promise<readonly bigint[]> {
+    const ask = async (statement: Statement, array: Uint8Array): Promise<bigint[]> =>
+      (await this.#database.attempt<{ holder: bigint }>(statement, [array], signal)).map(({ holder }) => holder)
+    if (!this.#isAnyDue) return ask(NEXT_HOLDERS, bytesArray(Array.from(this.#names.keys(), bytesOf)))
+    this.#isAnyDue = false
+    const asked = [...this.#waiting.keys()]
+    const blocked = new Set(await ask(KEEP_WAITING, numbersArray(asked)))
+    return asked.filter((holder) => !blocked.has(holder))
   }
 }

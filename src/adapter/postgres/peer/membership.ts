@@ -27,6 +27,7 @@ const JOIN: Statement = { text: 'SELECT @.join_room($1, $2, $3)', isWrite: false
 const EXCHANGE: Statement = {
   text: 'SELECT * FROM @.exchange($1, $2, $3, $4, $5, $6, $7, $8)',
   isWrite: false,
+  isPrepared: true,
   isUnlogged: true,
 }
 const COLLECT: Statement = { text: 'SELECT * FROM @.collect($1)', isWrite: false, isUnlogged: true }

@@ -23,6 +23,7 @@ import { rowsOf } from '../part/busy-rows.ts'
 import type { PostgresParts } from '../part/parts.ts'
 import { refusalOf } from '../write/committing.ts'
 import { columnsOf, storable } from '../write/sending.ts'
+import { Endings } from './endings.ts'
 import type { PostgresMessages } from './messages.ts'
 
 const SEND: Statement = {
@@ -62,10 +63,12 @@ export function endOf({ result, ending: state, ...dead }: ChildRow): EndOfChild 
 export class PostgresFlows implements Flows {
   readonly #parts: PostgresParts
   readonly #messages: PostgresMessages
+  readonly #endings: Endings
 
   constructor(parts: PostgresParts, messages: PostgresMessages) {
     this.#parts = parts
     this.#messages = messages
+    this.#endings = new Endings(parts)
   }
 
   async sendFlow({ queue, name, message, children }: OutgoingFlow, options: CallOptions): Promise<Sent> {
@@ -109,22 +112,18 @@ export class PostgresFlows implements Flows {
 
   result(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {
     const late = `message ${id} of '${queue}' was not done when the timeout passed: ask for its result again`
-    const { database, notifier } = this.#parts
-    return database.calls.run(
-      options,
-      (signal) =>
-        notifier.during(topicOf('room', queue), async (wakeup) => {
-          for (const { number } = readMessageId(id, 1); ;) {
-            const message = await this.#messages.inspect(queue, id, { signal, timeout: Number.POSITIVE_INFINITY })
-            if (message === undefined && (await database.run(REMOVED, [queue, number], signal)).length > 0)
-              throw removedMessage(queue, id)
-            if (message === undefined || message.state === 'done') return message?.result
-            if (message.state === 'dead') throw deadLetter(queue, message)
-            await notifier.until(wakeup, [{ kind: 'result', name: queue, numbers: [number] }], signal)
-            signal.throwIfAborted()
-          }
-        }),
-      late,
-    )
+    const { database } = this.#parts
+    const wait = async (signal: AbortSignal): Promise<Uint8Array | undefined> => {
+      for (const { number } = readMessageId(id, 1); ;) {
+        const result = await this.#endings.wait(queue, number, signal)
+        if (result !== null) return result
+        const message = await this.#messages.inspect(queue, id, { signal, timeout: Number.POSITIVE_INFINITY })
+        if (message === undefined && (await database.run(REMOVED, [queue, number], signal)).length > 0)
+          throw removedMessage(queue, id)
+        if (message === undefined || message.state === 'done') return message?.result
+        if (message.state === 'dead') throw deadLetter(queue, message)
+      }
+    }
+    return database.calls.run(options, wait, late)
   }
 }

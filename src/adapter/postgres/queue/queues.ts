@@ -203,7 +203,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const isEnd = outcome.type !== 'extend' && outcome.type !== 'progress'
     if (isEnd) this.#held.delete(lease.id)
     if (isEnd) this.#ending.add(message)
-    if (outcome.type === 'acknowledge') this.#fetchPolicy.countAcknowledgement(1)
+    const isDone = outcome.type === 'acknowledge' || outcome.type === 'commit'
+    if (isDone) this.#fetchPolicy.countAcknowledgement(1)
     else if (isEnd) this.#fetchPolicy.endBacklog()
     try {
       if (outcome.type === 'hold') await this.#hold(lease, outcome.scope === 'key' ? message.key : '', outcome.delay)
@@ -215,7 +216,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
       throw error
     } finally {
       if (isEnd) this.#ending.delete(message)
-      if (outcome.type === 'acknowledge') this.#fetchPolicy.countAcknowledgement(-1)
+      if (isDone) this.#fetchPolicy.countAcknowledgement(-1)
     }
   }
 

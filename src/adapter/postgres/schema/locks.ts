@@ -15,6 +15,10 @@ export const IS_GRANTED = '(h.name IS NULL OR h.token IS NOT NULL)'
 /** The condition that a lock is that of a shard of entities or runs, with or without a namespace. */
 export const isShard = (name: string): string => `(${name} LIKE 'entity/%@%#%' OR ${name} LIKE '~%~entity/%@%#%')`
 
+/** The conditions that find the holders of a lock, and its line, by the index `holds_line`. */
+const holdersOf = (name: string): string => `@.short(name) = @.short(${name}) AND (token IS NULL)::int = 0`
+const lineOf = (name: string): string => `@.short(name) = @.short(${name}) AND (token IS NULL)::int = 1`
+
 export const LOCKS: string = `
 -- Processes that hold a lock (those with a token) or wait for it, and leases (those without a name). A process that has
 -- ended its request for a lock also has a row without a name.
@@ -33,6 +37,7 @@ CREATE TABLE @.holds (
 ) WITH (fillfactor = 10);
 -- A hash index takes values of any length.
 CREATE INDEX holds_name ON @.holds USING hash (name);
+CREATE INDEX holds_line ON @.holds (@.short(name), ((token IS NULL)::int), place);
 CREATE INDEX holds_leases ON @.holds (holder) WHERE name IS NULL;
 
 -- Renews the place of a process in the line, or takes one, and takes the lock if it is free. Returns the token, or null
@@ -40,25 +45,28 @@ CREATE INDEX holds_leases ON @.holds (holder) WHERE name IS NULL;
 CREATE OR REPLACE FUNCTION @.acquire(
   in_holder bigint, in_name bytea, in_permits bigint, in_total bigint, in_value bytea, in_ttl bigint, in_delay bigint,
   waits boolean, OUT token bigint, OUT other bigint
-) ${PLPGSQL} AS $$
+) ${PLANNED} AS $$
 #variable_conflict use_column
 DECLARE
   own @.holds%ROWTYPE;
+  head @.holds%ROWTYPE;
+  moment bigint;
+  used bigint;
 BEGIN
   PERFORM @.era(), pg_advisory_xact_lock(hashtext('@.holds'), hashtext(encode(in_name, 'hex')));
-  DELETE FROM @.holds h WHERE name = in_name AND holder <> in_holder
-    AND expires_at + CASE WHEN h.token IS NULL THEN 0 ELSE delay END < @.clock();
+  moment := @.clock();
+  DELETE FROM @.holds WHERE ${holdersOf('in_name')} AND holder <> in_holder AND expires_at + delay < moment;
   INSERT INTO @.holds AS h (holder, name, permits, total, value, ttl, delay, expires_at)
-    VALUES (in_holder, in_name, in_permits, in_total, in_value, in_ttl, in_delay, @.clock() + in_ttl)
+    VALUES (in_holder, in_name, in_permits, in_total, in_value, in_ttl, in_delay, moment + in_ttl)
     ON CONFLICT (holder) DO UPDATE SET expires_at = excluded.expires_at RETURNING * INTO own;
   token := own.token;
   IF token IS NOT NULL OR own.name IS NULL THEN RETURN; END IF;
-  SELECT total INTO other FROM @.holds h WHERE name = in_name AND total <> in_total
-    AND (h.token IS NOT NULL OR place < own.place) LIMIT 1;
-  IF other IS NULL
-    AND NOT EXISTS (SELECT FROM @.holds h WHERE name = in_name AND h.token IS NULL AND place < own.place)
-    AND in_permits + coalesce((SELECT sum(permits) FROM @.holds h WHERE name = in_name AND h.token IS NOT NULL), 0)
-      <= in_total
+  -- Each request was compared with those before it, so the first one and the holders speak for all.
+  SELECT * INTO head FROM @.holds WHERE ${lineOf('in_name')} AND expires_at >= moment ORDER BY place LIMIT 1;
+  DELETE FROM @.holds WHERE ${lineOf('in_name')} AND place < head.place AND expires_at < moment;
+  SELECT coalesce(sum(permits), 0), coalesce(min(nullif(total, in_total)), nullif(head.total, in_total)) INTO used, other
+  FROM @.holds WHERE ${holdersOf('in_name')};
+  IF other IS NULL AND head.holder = in_holder AND in_permits + used <= in_total
   THEN
     token := nextval('@.numbers');
     UPDATE @.holds h SET token = acquire.token WHERE holder = in_holder;
@@ -96,7 +104,7 @@ END $$;
 -- The owner of a shard of entities from before the floor may remember states that the database has lost.
 CREATE OR REPLACE FUNCTION @.is_held(in_name bytea, in_token bigint) RETURNS boolean ${PLANNED} AS $$
 BEGIN
-  PERFORM FROM @.holds WHERE name = in_name AND token = in_token AND expires_at > @.clock()
+  PERFORM FROM @.holds WHERE ${holdersOf('in_name')} AND token = in_token AND expires_at > @.clock()
     AND (NOT ${isShard('in_name')} OR in_token > (SELECT @.era())) FOR KEY SHARE;
   RETURN FOUND;
 END $$;
@@ -121,6 +129,17 @@ BEGIN
   PERFORM @.end_programs(moment);
 END $$;
 
+-- Returns the first call in the line of a lock, if the lock has room for it.
+CREATE OR REPLACE FUNCTION @.next_holder(in_name bytea) RETURNS bigint ${PLANNED} STABLE AS $$
+DECLARE
+  moment bigint := @.clock();
+BEGIN
+  RETURN (
+    SELECT holder FROM (SELECT * FROM @.holds WHERE ${lineOf('in_name')} AND expires_at >= moment ORDER BY place LIMIT 1) head
+    WHERE total - permits >= (SELECT coalesce(sum(permits), 0) FROM @.holds WHERE ${holdersOf('in_name')} AND expires_at + delay >= moment)
+  );
+END $$;
+
 -- Renews the places in lines that no program carries. Returns the calls that must go on waiting.
 CREATE OR REPLACE FUNCTION @.keep_places(holders bigint[]) RETURNS SETOF bigint ${PLANNED} AS $$
 DECLARE
@@ -131,14 +150,8 @@ BEGIN
       AND expires_at - moment NOT BETWEEN ttl * 3 / 4 AND ttl + ${LONGEST_MS}
     FOR NO KEY UPDATE SKIP LOCKED
   ));
-  RETURN QUERY SELECT w.holder FROM @.holds w WHERE w.holder = ANY (holders) AND (
-    EXISTS (
-      SELECT FROM @.holds h WHERE h.name = w.name AND h.token IS NULL AND h.place < w.place AND h.expires_at >= moment
-      OFFSET 0
-    ) OR w.total < w.permits + (
-      SELECT sum(h.permits) FROM @.holds h WHERE h.name = w.name AND h.token IS NOT NULL AND h.expires_at + h.delay >= moment
-    )
-  );
+  RETURN QUERY SELECT w.holder FROM @.holds w WHERE w.holder = ANY (holders)
+    AND CASE WHEN w.name IS NOT NULL AND w.token IS NULL THEN w.holder IS DISTINCT FROM @.next_holder(w.name) END;
 END $$;
 
 -- Renews places in lines. Returns the calls that must go on waiting.

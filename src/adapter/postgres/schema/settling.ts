@@ -17,6 +17,15 @@ CREATE TABLE @.results (
 );
 CREATE INDEX results_until ON @.results (until);
 
+-- Returns the positions, from 0 on, of the messages that are dead or gone, with their results if these are small.
+CREATE OR REPLACE FUNCTION @.ended(in_queue text, ids bigint[]) RETURNS TABLE (at int, value bytea) ${PLANNED} STABLE AS $$
+BEGIN
+  RETURN QUERY SELECT g.at::int - 1, (
+    SELECT r.value FROM @.results r WHERE queue = in_queue AND r.id = g.id AND until > @.clock() AND octet_length(r.value) <= 16384
+  ) FROM unnest(ids) WITH ORDINALITY g(id, at)
+  WHERE coalesce((SELECT state FROM @.messages m WHERE queue = in_queue AND m.id = g.id), 'dead') IN ('dead', 'next');
+END $$;
+
 -- Returns the ids of the live ones among the messages.
 CREATE OR REPLACE FUNCTION @.lock_messages(in_queue text, ids bigint[]) RETURNS bigint[] ${PLANNED} AS $$
 BEGIN

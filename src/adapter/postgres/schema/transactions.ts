@@ -220,4 +220,34 @@ BEGIN
   IF result IS NOT NULL THEN INSERT INTO @.results VALUES (in_queue, in_id, result, @.clock() + result_ms, hash); END IF;
   PERFORM @.take_effect(${EFFECT_NAMES}), set_config('troupe.successor', '', true);
 END $$;
+
+-- Like 'finish' for many deliveries, in their order. If one is refused, an error undoes all. The owners are the numbers
+-- of the deliveries to which the messages belong.
+CREATE OR REPLACE FUNCTION @.finish_all(
+  in_queue text, in_ids bigint[], tokens bigint[], arrivals bytea[], results bytea[], result_ms bigint[], owners bigint[], ${EFFECTS}
+) RETURNS void ${PLANNED} AS $$
+DECLARE
+  entered text[];
+  sent record;
+BEGIN
+  IF cardinality(maps) > 0 THEN
+    PERFORM @.take_effect(${EFFECT_NAMES.replace('targets', "'{}'").replace(/\bids\b|record_parts/g, 'NULL')});
+  END IF;
+  PERFORM @.arrive(in_queue, ARRAY[g.id], g.value) FROM unnest(in_ids, arrivals) g(id, value)
+  WHERE g.value IS NOT NULL AND EXISTS (SELECT FROM @.parents WHERE queue = in_queue AND message = g.id OFFSET 0);
+  INSERT INTO @.results SELECT in_queue, g.id, g.value, @.clock() + g.ms, sha256(coalesce(m.long_key, m.key, ''))
+  FROM unnest(in_ids, tokens, results, result_ms) g(id, token, value, ms), LATERAL (
+    SELECT key, long_key FROM @.messages WHERE queue = in_queue AND id = g.id AND token = g.token OFFSET 0
+  ) m WHERE g.value IS NOT NULL ON CONFLICT DO NOTHING;
+  IF (
+    SELECT count(*) FROM unnest((
+      SELECT @.acknowledge_free(in_queue, array_agg(id ORDER BY id), array_agg(token ORDER BY id)) FROM unnest(in_ids, tokens) g(id, token)
+    )) id WHERE id > 0
+  ) < cardinality(in_ids) THEN RAISE EXCEPTION 'a message has another holder' USING ERRCODE = 'TFNCD'; END IF;
+  FOR at IN 1 .. cardinality(targets) LOOP
+    IF owners[at] <> owners[at - 1] THEN entered := NULL; END IF;
+    ${sendJointly('at', 'sent')}
+  END LOOP;
+  IF record_parts IS NOT NULL THEN PERFORM @.append_records(${RECORD_NAMES}); END IF;
+END $$;
 `

@@ -36,13 +36,7 @@ import { rowsOf } from '../part/busy-rows.ts'
 import { Ticket } from '../part/line.ts'
 import type { PostgresParts } from '../part/parts.ts'
 import { refusalOf } from '../write/committing.ts'
-import {
-  effectsPassLine,
-  effectValues,
-  type PreparedEffects,
-  parametersAfter,
-  prepareEffects,
-} from '../write/effects.ts'
+import { effectsPassLine, effectValues, parametersAfter, prepareEffects, sizeOf } from '../write/effects.ts'
 import { fenceValues, type PostgresWrites } from '../write/writes.ts'
 import { CHECK_RANGES, onlyRanges, rangeValues, TRANSACT_WITH_RANGES } from './ranges.ts'
 import {
@@ -59,8 +53,6 @@ const TRANSACT: Statement = {
   isPrepared: true,
   isWrite: true,
 }
-/** About the bytes of an effect without its key and value. */
-const EFFECT_BYTES = 64
 /** The answer to a commit that has not happened, because an earlier one of its statement changes one of its keys. */
 const DEFERRED = 'deferred'
 
@@ -69,7 +61,7 @@ const DEFERRED = 'deferred'
  * their locks follow from this number and this hash, so neither may ever change.
  */
 const SHARD_COUNT = 16
-const SHARDS: Shards = placedShards(SHARD_COUNT, (key) => (hashText(key) >>> 0) % SHARD_COUNT)
+const SHARDS: Shards = { ...placedShards(SHARD_COUNT, (key) => (hashText(key) >>> 0) % SHARD_COUNT), isDivisible: true }
 
 type Answer = bigint | typeof DEFERRED
 
@@ -83,8 +75,10 @@ export class PostgresTransactions implements Transactions {
     this.#writes = writes
     this.#commits = new PostgresBatches(parts.database.calls, {
       send: (_, commits, signal) => this.#send(commits, signal),
-      // The statements of a map commit one after the other, so a second one would only divide the waiting commits.
-      concurrency: 1,
+      concurrency: 4,
+      halvesFrom: 32,
+      // Commits that begin with the same key keep their order.
+      groupOf: ({ effects }) => effects.calls.find(({ kind }) => kind !== 'expect')?.key,
       isWrite: true,
       bytesOf: ({ effects }) => sizeOf(effects),
       uniqueOf: ({ isAlone, ticket }) => (isAlone || ticket !== null ? undefined : ''),
@@ -230,12 +224,4 @@ export class PostgresTransactions implements Transactions {
     for (const topic of effects.topics) this.#parts.notifier.notify(topic)
     return revision
   }
-}
-
-function sizeOf({ calls, messages, published }: PreparedEffects): number {
-  let bytes = 0
-  for (const { key, value } of calls) bytes += EFFECT_BYTES + key.length + (value?.length ?? 0)
-  for (const { key, payload } of messages) bytes += EFFECT_BYTES + key.length + payload.length
-  for (const column of published) if (column instanceof Uint8Array) bytes += column.length
-  return bytes
 }

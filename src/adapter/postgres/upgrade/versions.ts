@@ -88,6 +88,7 @@ export const LATER_VERSIONS: readonly Version[] = [
   {
     adds: 'key_locks',
     changes: {
+      holds: 'CREATE INDEX holds_line ON @.holds (@.short(name), ((token IS NULL)::int), place);',
       rates: 'ALTER TABLE @.rates ADD long_key bytea;',
       results: 'ALTER TABLE @.results ADD key_hash bytea;',
     },

@@ -5,15 +5,18 @@ import { orAborted } from '../../../call/pause.ts'
 import type { CallOptions, Effect } from '../../../contract/contract.ts'
 import { parentOf } from '../../../contract/convention/flow.ts'
 import { changedRange, checkChildResult, queueFull, staleDelivery, wrongRevision } from '../../../contract/errors.ts'
-import type { Statement, Values } from '../connection/database.ts'
+import { countdown } from '../../shared/calls.ts'
+import type { PostgresBatches } from '../connection/batches.ts'
+import type { Statement } from '../connection/database.ts'
 import { causeOf } from '../connection/failure.ts'
 import { topicOf } from '../connection/notifier.ts'
 import { claimsIds, rowsOf } from '../part/busy-rows.ts'
 import type { PostgresParts } from '../part/parts.ts'
 import { topicRefusalOf } from '../part/topic-rules.ts'
-import { effectsPassLine, effectValues, type PreparedEffects, parametersAfter, prepareEffects } from './effects.ts'
+import { effectsPassLine, effectValues, parametersAfter, prepareEffects } from './effects.ts'
 import { wholeOf } from './sending.ts'
 import { type Lease, surely } from './settling.ts'
+import type { Finish } from './shared-finishes.ts'
 import type { PostgresWrites } from './writes.ts'
 
 const COMMIT: Statement = { text: `SELECT @.finish(${parametersAfter(6)})`, isWrite: true }
@@ -30,6 +33,7 @@ const FOR_EVER_MS: Millis = 2 ** 52
 
 export interface CommitParts extends PostgresParts {
   readonly writes: PostgresWrites
+  readonly finishes: PostgresBatches<Finish, boolean>
 }
 
 /** A message that is about to be acknowledged. */
@@ -43,46 +47,43 @@ export async function commit(
   effects: readonly Effect[],
   options: CallOptions,
 ): Promise<void> {
-  const { database, own, notifier, line, writes } = parts
+  const { database, notifier, line, writes, finishes } = parts
   const result = effects.find((effect) => effect.type === 'result')
   const arrived = effects.find((effect) => effect.type === 'arrive')
   if (arrived !== undefined) checkChildResult(arrived.value)
-  const valuesOf = (prepared: PreparedEffects): Values => [
-    queue,
-    id,
-    token,
-    // A flow also waits for a message that has replaced its child, or of which its child is a duplicate.
-    (arrived ?? result)?.value ?? null,
-    result?.value ?? null,
-    result === undefined ? null : (wholeOf(result.keep) ?? FOR_EVER_MS),
-    ...effectValues(prepared),
-  ]
+  // A flow also waits for a message that has replaced its child, or of which its child is a duplicate.
+  const arrival = (arrived ?? result)?.value
+  const resultMs = result && (wholeOf(result.keep) ?? FOR_EVER_MS)
+  const own = [queue, id, token, arrival ?? null, result?.value ?? null, resultMs ?? null]
   const flow = arrived && parentOf(arrived.parent)
   const queues = [queue, ...(flow === undefined ? [] : [flow.queue])]
   const topics = [...queues.map((name) => topicOf('queue', name)), topicOf('room', queue)]
   const refuse = (error: unknown): never => {
     throw refusalOf(error, `0.${id}`)
   }
-  const { current } = own
+  const { current } = parts.own
   if (current !== undefined)
     return current.run(options, async (ask) => {
       const staged = await prepareEffects(parts, effects, (defining) => current.awaitRules(defining, ask))
-      await ask(COMMIT, valuesOf(staged)).catch(refuse)
+      await ask(COMMIT, [...own, ...effectValues(staged, true)]).catch(refuse)
       current.notify([...topics, ...staged.topics])
     })
   const prepared = await prepareEffects(parts, effects)
-  const values = valuesOf(prepared)
   const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
-  const rows = [{ queue, number: id }, ...rowsOf(prepared.targets, prepared.messages)]
-  const earlier = writes.ended(changed)
-  const sendKeys = (ticket: bigint | null, left: CallOptions): Promise<unknown> =>
-    database.calls.run(left, async (signal) => {
-      await orAborted(earlier, signal)
-      return database.run(COMMIT_KEYS, [...values, ticket], signal)
-    })
-  const send = (call: CallOptions): Promise<unknown> =>
-    changed.length === 0 ? database.query(call, COMMIT_MESSAGES, values) : line.pass(changed, call, sendKeys)
-  await surely(options, (call) => parts.busy.pass(rows, call, send).catch(refuse))
+  const earlier = changed.length === 0 ? undefined : writes.ended(changed)
+  await surely(options, async (call) => {
+    const left = countdown(call)
+    if (earlier !== undefined) await database.calls.run(call, (signal) => orAborted(earlier, signal))
+    const finish = { id, token, effects: prepared, arrival, result: result?.value, resultMs }
+    if (await finishes.add(queue, finish, left())) return
+    const values = [...own, ...effectValues(prepared)]
+    const send = (alone: CallOptions): Promise<unknown> =>
+      changed.length === 0
+        ? database.query(alone, COMMIT_MESSAGES, values)
+        : line.pass(changed, alone, (ticket, rest) => database.query(rest, COMMIT_KEYS, [...values, ticket]))
+    const rows = [{ queue, number: id }, ...rowsOf(prepared.targets, prepared.messages)]
+    await parts.busy.pass(rows, left(), send).catch(refuse)
+  })
   for (const topic of [...topics, ...prepared.topics]) notifier.notify(topic)
 }
 

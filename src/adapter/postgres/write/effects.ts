@@ -6,7 +6,7 @@ import { topicOf } from '../connection/notifier.ts'
 import { claimsIds } from '../part/busy-rows.ts'
 import { passesLine } from '../part/line.ts'
 import type { PostgresParts } from '../part/parts.ts'
-import { noticesOf, placed, recordColumns } from './publishing.ts'
+import { noticesOf, type PlacedRecord, placed, recordColumns } from './publishing.ts'
 import { columnsOf, storable } from './sending.ts'
 import { type KeyCall, keyColumns } from './writes.ts'
 
@@ -17,14 +17,15 @@ export interface PreparedEffects {
   /** The messages, and the queue of each. */
   readonly messages: readonly OutgoingMessage[]
   readonly targets: readonly string[]
-  /** The arguments of the SQL function `take_effect` that concern records. */
-  readonly published: Values
+  readonly records: readonly PlacedRecord[]
   /** The topics to notify after the commit. */
   readonly topics: readonly string[]
 }
 
 /** The number of arguments that {@link effectValues} returns. */
 const EFFECT_VALUES = 25
+/** About the bytes of an effect without its key and value. */
+const EFFECT_BYTES = 64
 /** The arguments of effects that publish nothing. */
 const NO_RECORDS: Values = Array(6).fill(null)
 
@@ -43,8 +44,16 @@ export function effectsPassLine(before: number): string {
 }
 
 /** Returns the arguments of the SQL function `take_effect`. */
-export function effectValues({ maps, calls, targets, messages, published }: PreparedEffects): Values {
-  return [maps, ...keyColumns(calls), targets, ...columnsOf(messages), ...published]
+export function effectValues({ maps, calls, targets, messages, records }: PreparedEffects, isStaged = false): Values {
+  const published = records.length === 0 ? NO_RECORDS : recordColumns(records)
+  return [maps, ...keyColumns(calls), targets, ...columnsOf(messages), isStaged, ...published]
+}
+
+export function sizeOf({ calls, messages, records }: PreparedEffects): number {
+  let bytes = 0
+  for (const { key, value } of calls) bytes += EFFECT_BYTES + key.length + (value?.length ?? 0)
+  for (const { key, payload } of [...messages, ...records]) bytes += EFFECT_BYTES + key.length + payload.length
+  return bytes
 }
 
 /** Checks the effects, defines their queues and topics, and waits for the watches and subscriptions that are starting. */
@@ -69,7 +78,6 @@ export async function prepareEffects(
   const records = effects
     .filter((effect) => effect.type === 'publish')
     .map((each) => placed(each.topic, each, database.values, Math.floor(Math.random() * each.topic.rules.partitions)))
-  const published = [own.current !== undefined, ...(records.length === 0 ? NO_RECORDS : recordColumns(records))]
   const maps = [...new Set(changes.map(({ map }) => map))]
   for (const map of maps) await starts.wait(map)
   for (const { queue } of sent) await awaitRules(defined.define(queue))
@@ -79,5 +87,5 @@ export async function prepareEffects(
     for (const notice of noticesOf(topic.name)) await starts.wait(notice)
     topics.push(...noticesOf(topic.name))
   }
-  return { calls, maps: keyed.map(({ map }) => map), messages, targets, published, topics }
+  return { calls, maps: keyed.map(({ map }) => map), messages, targets, records, topics }
 }

@@ -20,6 +20,7 @@ import { fenceValues } from './writes.ts'
 const PUBLISH: Statement = {
   text: 'SELECT @.publish_records($1, $2, $3, $4, $5, $6, $7, $8, $9) AS offset',
   isWrite: true,
+  isPrepared: true,
 }
 /** The topic of notifications for subscriptions to patterns, which cannot know the names of their topics. */
 export const ANY_TOPIC: string = topicOf('topic', '>')
