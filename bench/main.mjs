@@ -28,6 +28,7 @@ import { printIdle } from './mode/idle.mjs'
 import { printKeys } from './mode/keys.mjs'
 import { benchOutage } from './mode/outage.mjs'
 import { benchPostgres, ON_POSTGRES } from './mode/postgres/jobs.mjs'
+import { benchPrograms, PROGRAMS } from './mode/postgres/programs.mjs'
 import { printScan } from './mode/scan.mjs'
 import { printStart } from './mode/start.mjs'
 import { benchTracing } from './mode/tracing.mjs'
@@ -62,6 +63,9 @@ Modes that compare
   --postgres           prints what an idle program costs PostgreSQL, also behind PgBouncer. Then compares queues with
                        pg-boss and graphile-worker on one server. Its systems are troupe, pg-boss and graphile. Its
                        workloads are idle, send in transaction, work and work prefetched; default 16 in flight, 3 rounds
+  --programs 1,2,4,8   runs so many programs against one PostgreSQL whose sync takes 5 ms, or --sync-ms. Its systems are
+                       troupe, sql, graphile and dbos, and its workloads write, entity, job and workflow; default 1,16
+                       in flight in each program
   --eventual           compares writes of an eventually consistent map with those of a strong one, with 256 in flight;
                        default 15 rounds
   --tracing            prints the processor time that it costs to trace 1 % of an application's requests. With
@@ -166,6 +170,7 @@ const ARGUMENTS = {
   growth: { type: 'boolean', default: false },
   outage: { type: 'boolean', default: false },
   engines: { type: 'string' },
+  programs: { type: 'string', default: '' },
   keys: { type: 'string', default: '0' },
   scan: { type: 'string', default: '0' },
   waiting: { type: 'string', default: '0' },
@@ -186,6 +191,7 @@ try {
   else if (options.entities) await benchEntities(site, CLIENT, options)
   else if (options.workflows) await benchWorkflows(site, options)
   else if (options.postgres) await benchPostgres(site, options)
+  else if (options.programs !== '') await benchPrograms(site, options)
   else if (options.eventual) await printEventual(site, options)
   else if (options.tracing) await benchTracing(options)
   else if (options.start) await printStart(site, options)
@@ -237,8 +243,9 @@ function usualRounds({ against, tracing, outage, actors, entities, workflows, po
   return actors || entities || workflows || postgres || breadth ? 3 : 1
 }
 
-/** @param {{ against?: string | undefined, embedded: boolean, peers: boolean, workflows: boolean, postgres: boolean, breadth: boolean }} values */
-function usualCells({ against, embedded, peers, workflows, postgres, breadth }) {
+/** @param {{ against?: string | undefined, embedded: boolean, peers: boolean, workflows: boolean, postgres: boolean, programs: string, breadth: boolean }} values */
+function usualCells({ against, embedded, peers, workflows, postgres, programs, breadth }) {
+  if (programs !== '') return PROGRAMS
   if (breadth) return { systems: [], workloads: SELECTORS, inflight: '1' }
   if (postgres) return ON_POSTGRES
   if (workflows) return WORKFLOWS
@@ -258,7 +265,7 @@ function readOptions() {
     const seconds = Number(values.seconds ?? usualSeconds(values))
     if (values.engines !== undefined) benchEngines(values.engines, `${seconds}`, values.rounds)
     const usual = usualCells(values)
-    const known = values.workflows || values.postgres || values.breadth ? usual : KNOWN
+    const known = values.workflows || values.postgres || values.programs !== '' || values.breadth ? usual : KNOWN
     if (values.against !== undefined) process.env.BENCH_AGAINST = resolve(values.against)
     if (values.sampled !== undefined) process.env.BENCH_SAMPLED = checkPart('sampled', values)
     if (values.exported !== undefined) process.env.BENCH_EXPORTED = checkPart('exported', values)
@@ -270,7 +277,10 @@ function readOptions() {
     const rounds = Number(values.rounds ?? usualRounds(values))
     refuse(workloads, known.workloads, 'workload')
     refuse(systems, known.systems, 'system')
-    const wrong = [...inflights, seconds, rounds, ...sizes.map((size) => size + 1)].filter((number) => !(number > 0))
+    const programs = values.programs === '' ? [] : values.programs.split(',').map(Number)
+    const wrong = [...inflights, ...programs, seconds, rounds, ...sizes.map((size) => size + 1)].filter(
+      (number) => !(number > 0),
+    )
     refuse(wrong.map(String), [], 'number')
     const profile = values.profile === undefined ? undefined : resolve(values.profile)
     if (profile !== undefined) mkdirSync(profile, { recursive: true })

@@ -16,7 +16,9 @@ export class Schemas {
     beforeAll(async () => {
       this.#server = await Postgres.start(...settings)
     })
-    beforeEach(() => void this.#tests++)
+    beforeEach(() => {
+      this.#tests++
+    })
     afterAll(() => this.#server?.end())
   }
 

@@ -62,7 +62,7 @@ describe.skipIf(Postgres.programs() === undefined)('the writers of a map in Post
     const watched = watch(troupe)
     await watched.standing
     await troupe.map(counts).set('b', 1)
-    await until(() => watched.keys() === 'b')
+    await expect.poll(watched.keys).toBe('b')
   })
 
   test('a watch stands only when a scan finds the changes that it will not show', async () => {

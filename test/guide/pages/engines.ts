@@ -22,6 +22,7 @@ export const ENGINES: Pages = {
   'docs/guide/engines/migrate.md': { isOnlyCompiled: true },
   'docs/guide/engines/combine.md': { isOnlyCompiled: true },
   'docs/guide/engines/postgres-transactions.md': { isOnlyCompiled: true },
+  'docs/reference/engines/postgres.md': { isOnlyCompiled: true },
   'docs/guide/engines/postgres.md': { isOnlyCompiled: true },
   'docs/guide/engines/rabbitmq.md': { isOnlyCompiled: true },
   'docs/guide/engines/sqs.md': { isOnlyCompiled: true },

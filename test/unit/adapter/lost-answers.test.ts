@@ -75,7 +75,7 @@ test("the first record of a topic has an unknown outcome if Kafka's answer is la
     errorOf: (error: unknown) => error,
     run: (options: { signal: AbortSignal }, _: string, call: (signal: AbortSignal) => unknown) => call(options.signal),
     ask: async () => ({ producer: 1n, epoch: 0 }),
-    connect: async () => ({ send: () => new Promise(() => void sent++) }),
+    connect: async () => ({ send: () => new Promise(() => sent++) }),
   }
   const publisher = new KafkaPublisher(cluster as never, catalog as never)
   const record = { key: undefined, value: new Uint8Array(1), headers: [] }
