@@ -6,7 +6,7 @@
  *
  *   --seeds N, --from N    the number of seeds (20), and the first one (1)
  *   --workload NAME        map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
- *                          entity, deploy, eventual, range, tenant, maps, transfer, accounts, expiry, backup, space, removal,
+ *                          entity, deploy, eventual, range, tenant, maps, feed, transfer, accounts, expiry, backup, space, removal,
  *                          bookings, turns, workflows, conversion, migration, clocks, unattended, continuous, platform,
  *                          runs (random workflows without a cluster; its faults are kill, stop, join, outage, deploy,
  *                          slow and lost, and its history has the code of the workflows),

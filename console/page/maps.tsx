@@ -27,6 +27,7 @@ export function MapsPage(): VNode {
           ),
         },
         { title: 'Kind', cell: ({ kind }) => kind },
+        { title: 'Feed', cell: ({ feed }) => feed && `${feed.kind} ${feed.target}` },
         { title: 'Conflicts', cell: ({ map, kind }) => kind === 'eventual' && <ConflictCount map={map} /> },
         { title: 'Keys', sort: 'keys', isNumber: true, cell: ({ keys }) => <Count value={keys} /> },
       ]}

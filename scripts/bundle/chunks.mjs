@@ -18,7 +18,7 @@ const LATER = [
   /^base\/(calendar\/|value\/(encoding|value-table))/,
   /^contract\/(convention\/(counter|death-notice|message|outbox|rate)|middleware\/combined|model\/eventual\/(item|page|step))/,
   /^native\/client\/(backup|lease|peer|queue|stream|topic)\//,
-  /^native\/client\/(commit\/(attempt|guarded|holds)|map\/(clear|eventual-watch|marks|trim\.)|migration\/(?!migration|shards)|route\/own-node)/,
+  /^native\/client\/(commit\/(attempt|guarded|holds)|map\/(clear|eventual-watch|feeds|marks|trim\.)|migration\/(?!migration|shards)|route\/own-node)/,
   /^platform\/(actor\/thread-peers|disk\/|engine\/|handler\/|local-node|node-start|network\/(certificate|tls)|signals|system\/library|thread\/(?!watchdog))/,
   /^telemetry\/(metric\/exposition|trace\/read-spans)/,
   /^native\/format\/command\/(lease|queue|topic)/,

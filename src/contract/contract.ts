@@ -7,6 +7,7 @@ export type { SpanKind, SpanRecord, StageTimes, TraceContext, TracedCall } from 
 export type { AtomicOperations, Counted, CountOptions, Demand, Rate, Verdict } from './facet/atomics.ts'
 export type {
   CallOptions,
+  ExpiryOptions,
   Fence,
   OperationOutcome,
   PolledIterator,
@@ -55,9 +56,10 @@ export type {
   Change,
   ChangedKeys,
   ChangedKeysOptions,
-  ExpiryOptions,
+  FedMap,
   KeyRange,
   KeyReadOptions,
+  MapFeed,
   MapMark,
   Maps,
   MissingShard,

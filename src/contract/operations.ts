@@ -25,6 +25,7 @@ export interface Arguments {
   readonly record: Contract.OutgoingRecord
   readonly flow: Contract.OutgoingFlow
   readonly effects: readonly Contract.TransactionEffect[]
+  readonly feed: Contract.MapFeed | undefined
   readonly change: Contract.MemberChange
   readonly options: Contract.ReadOptions & { readonly fence?: Contract.Fence }
   /** Options that may name another queue. */
@@ -37,6 +38,7 @@ export interface Arguments {
 /** The results that contain names or accept them, with their types. */
 export interface Results {
   readonly list: readonly { readonly name: string }[]
+  readonly feedList: readonly Contract.FedMap[]
   readonly lockList: readonly Contract.LockStatus[]
   readonly scheduleList: readonly Contract.ScheduleStatus[]
   readonly outcomes: readonly (Contract.EndOfChild | undefined)[]
@@ -127,6 +129,8 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       peek: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
       changedKeys: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
       getWithin: { args: ['name', 'plain', 'options'], within: 'joins', isOptional: true },
+      setFeed: { args: ['name', 'feed', 'options'], isOptional: true },
+      feeds: { ...LIST, result: 'feedList', isOptional: true },
       claim: { args: ['name', 'plain', 'plain', 'options'], within: 'joins', isOptional: true },
     },
   },

@@ -86,6 +86,7 @@ export type {
   MergeFunction,
 } from '../api/data/map/eventual-map.ts'
 export type { Lifetime } from '../api/data/map/expiry.ts'
+export type { Feeding, FeedOption, FeedTarget } from '../api/data/map/feed.ts'
 export type {
   AnyMapOptions,
   GetOptions,

@@ -25,6 +25,7 @@ import { WeakLine } from './weak-line.ts'
 const notes = defineMap<string>('notes')
 /** The facets of a driver that etcd does not support. */
 const LACKED: readonly Lack[] = [
+  'maps.setFeed',
   ...(['expiry', 'atomics'] as const),
   ...(['queues', 'queueAdmin', 'messages', 'flows', 'schedules'] as const),
   ...(['topics', 'topicAdmin', 'peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),

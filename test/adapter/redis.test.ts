@@ -10,6 +10,7 @@ import { hasRedis, RedisServer } from './redis-server.ts'
 
 /** Facets that the driver for Redis lacks. */
 const LACKED: readonly Lack[] = [
+  'maps.setFeed',
   ...(['flows', 'schedules', 'locks', 'elections', 'leases'] as const),
   ...(['peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
   ...([

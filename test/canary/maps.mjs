@@ -2,6 +2,14 @@
 
 export const MAPS = [
   {
+    name: 'send no deletions to the feed of a map that is cleared',
+    file: 'native/engine/machine/key-value/key-value.js',
+    find: 'this.feeds.clearing(map, time);',
+    replace: '',
+    seeds: 10,
+    options: ['--workload', 'feed'],
+  },
+  {
     name: 'commit although a scanned range has other keys',
     file: 'native/engine/machine/key-value/range-check.js',
     find: 'return present.equals(digest) ? firstExpiry : 0;',

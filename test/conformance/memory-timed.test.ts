@@ -6,6 +6,7 @@ import { namespacedDriver } from '../../src/contract/middleware/namespaced.ts'
 import { type Case, caseContext } from '../../src/testing/conformance/case.ts'
 import { EVENTUAL_CASES } from '../../src/testing/conformance/eventual-case.ts'
 import { ATOMIC_CASES, EXPIRY_CASES } from '../../src/testing/conformance/expiry-case.ts'
+import { FEED_CASES } from '../../src/testing/conformance/feed-case.ts'
 import { LOCK_CASES } from '../../src/testing/conformance/lease-case.ts'
 import { NAMESPACE_CASES } from '../../src/testing/conformance/namespace-case.ts'
 import { PEER_CASES } from '../../src/testing/conformance/peer-case.ts'
@@ -36,6 +37,7 @@ const suites = {
   'atomics facet': whole(ATOMIC_CASES),
   'peers facet': whole(PEER_CASES),
   'transactions facet': whole(TRANSACTION_CASES),
+  feeds: whole(FEED_CASES),
   'facet of eventually consistent maps': whole(EVENTUAL_CASES),
   'queue facet': whole(QUEUE_CASES),
   'topic facet': whole(TOPIC_CASES),
@@ -51,6 +53,7 @@ const suites = {
       ...LOCK_CASES,
       ...PEER_CASES,
       ...TRANSACTION_CASES,
+      ...FEED_CASES,
     ],
     'shop',
   ),

@@ -6,6 +6,7 @@ import { LogStore } from '../../src/telemetry/log/store.ts'
 import { type Case, caseContext } from '../../src/testing/conformance/case.ts'
 import { EVENTUAL_CASES } from '../../src/testing/conformance/eventual-case.ts'
 import { ATOMIC_CASES, EXPIRY_CASES } from '../../src/testing/conformance/expiry-case.ts'
+import { FEED_CASES } from '../../src/testing/conformance/feed-case.ts'
 import { LOCK_CASES } from '../../src/testing/conformance/lease-case.ts'
 import { NAMESPACE_CASES } from '../../src/testing/conformance/namespace-case.ts'
 import { NODE_CASES, PEER_CASES } from '../../src/testing/conformance/peer-case.ts'
@@ -22,6 +23,7 @@ const suites = {
   locks: LOCK_CASES,
   peers: PEER_CASES,
   transactions: TRANSACTION_CASES,
+  feeds: FEED_CASES,
   'eventually consistent maps': EVENTUAL_CASES,
   nodes: NODE_CASES,
   namespaces: NAMESPACE_CASES,

@@ -41,6 +41,14 @@ const FILL = `
   await troupe.cluster.vacuum()
   await troupe.map(profiles).set('${GONE}/last', 'only in the log')`
 
+/** Stands for the guide's ten minutes: waits until the feed has sent the 21 deletions. */
+const AWAIT_FEED = `
+  let deletions = 0
+  for await (const { records } of troupe.topic(profileChanges).subscribe({ from: 'earliest' })) {
+    deletions += records.filter(({ headers }) => headers['troupe-change'] === 'delete').length
+    if (deletions === 21) break
+  }`
+
 afterAll(endAll)
 
 /** Names the files that have this text, each with its surroundings. */
@@ -72,7 +80,8 @@ test(
       await run('fill', [FILL], environment)
       for (const node of cluster.names) expect(search(cluster.directoryOf(node), GONE)).not.toEqual([])
 
-      await run('erase', blocks('docs/guide/operate/erase.md', 'ts'), environment)
+      const [erase = '', ...later] = blocks('docs/guide/operate/erase.md', 'ts')
+      await run('erase', [erase, AWAIT_FEED, ...later], environment)
       const backups = join(cluster.directory, 'backups')
       mkdirSync(backups)
       expect(await troupe(['backup', join(backups, 'new')], environment)).toMatchObject({ code: 0 })

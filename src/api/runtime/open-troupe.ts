@@ -472,9 +472,12 @@ class OpenTroupe implements Troupe {
   }
 
   /** Only tools and simulations have no log. They compare no definitions. */
-  #definitionsOf({ log }: TroupeParts, ports: Omit<DefinitionPorts, 'log' | 'opener'>): Definitions | undefined {
+  #definitionsOf(
+    { log, driver }: TroupeParts,
+    ports: Omit<DefinitionPorts, 'log' | 'opener' | 'hasOneEngine'>,
+  ): Definitions | undefined {
     const map = (definition: AnyMapDefinition): object => openMap(definition, { ...this.#parts, driver: ports.driver })
-    return log && new Definitions({ ...ports, log, opener: { map } })
+    return log && new Definitions({ ...ports, log, opener: { map }, hasOneEngine: driver.engineOfQueue === undefined })
   }
 
   #actorsOf(): ActorParts {

@@ -71,3 +71,11 @@ export interface Fence {
  * happen later.
  */
 export type OperationOutcome = 'committed' | 'not-committed' | 'unknown'
+
+/** When a written key expires. Without these options it never does. */
+export interface ExpiryOptions<Time = Millis> {
+  /** The time to live: the key expires this long after the write. */
+  readonly ttl?: Time
+  /** Whether a present key keeps its expiry, or its lack of one. `ttl` then counts only for a new key. */
+  readonly keepTtl?: boolean
+}

@@ -1,8 +1,8 @@
 /** The facet of keys that expire by themselves: after a time, or because their map is a cache. */
 
 import type { Millis } from '../../base/time.ts'
-import type { CallOptions, Revision } from './call.ts'
-import type { ExpiryOptions, WriteOptions, Written } from './map.ts'
+import type { CallOptions, ExpiryOptions, Revision } from './call.ts'
+import type { WriteOptions, Written } from './map.ts'
 
 /** The size of a map that is a cache. */
 export interface MapLimit {

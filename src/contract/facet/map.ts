@@ -3,7 +3,9 @@
 import type { ErrorCode } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { MapSize } from '../model/status.ts'
-import type { CallOptions, Fence, Receipt, Revision } from './call.ts'
+import type { CallOptions, ExpiryOptions, Fence, Receipt, Revision } from './call.ts'
+import type { NamedQueue } from './queue.ts'
+import type { NamedTopic } from './topic.ts'
 
 /** A value as an engine stores it: encoded, with its revision. */
 export interface StoredValue {
@@ -62,14 +64,6 @@ export interface KeyReadOptions extends ReadOptions {
   readonly onPartition?: OnPartition
   /** @internal Asks for the `moment` of the result. A driver need not know one. */
   readonly wantsMoment?: boolean
-}
-
-/** When a written key expires. Without these options it never does. */
-export interface ExpiryOptions<Time = Millis> {
-  /** The time to live: the key expires this long after the write. */
-  readonly ttl?: Time
-  /** Whether a present key keeps its expiry, or its lack of one. `ttl` then counts only for a new key. */
-  readonly keepTtl?: boolean
 }
 
 /** Options of every write of a map. */
@@ -240,6 +234,35 @@ export interface Maps {
    * its own cannot commit. Omit this method if steps cannot commit in such a transaction.
    */
   claim?(map: string, key: string, value: Uint8Array, options: CallOptions): Promise<boolean>
+  /**
+   * Gives a map a feed, or with undefined takes it away. From then on, each set, deletion, expiry and eviction sends one
+   * record to the target, exactly once and in the order of its key: see `contract/convention/feed.ts`. If the target is
+   * full, sets reject with `FULL`, perhaps after some more that wait for room. All other changes pass. Omit this method
+   * and the next if the engine cannot promise that.
+   */
+  setFeed?(map: string, feed: MapFeed | undefined, options: CallOptions): Promise<void>
+  /** Lists the maps that have a feed, in the order of their names. */
+  feeds?(options: CallOptions): Promise<readonly FedMap[]>
+}
+
+/** The feed of a map. */
+export interface MapFeed {
+  /** The target, with the rules that it gets. */
+  readonly to: (NamedQueue & { readonly kind: 'queue' }) | (NamedTopic & { readonly kind: 'topic' })
+  /** Whether a feed to a new target also sends a `set` for each key that exists, unless that key changes first. */
+  readonly existing: boolean
+  /** Whether the map stores entities, whose records have only the state. */
+  readonly isOfEntities: boolean
+}
+
+/** A map that has a feed. */
+export interface FedMap {
+  /** The name of the map. */
+  readonly name: string
+  /** The kind of the target. */
+  readonly kind: 'queue' | 'topic'
+  /** The name of the target. */
+  readonly target: string
 }
 
 /** Options of {@link Maps.changedKeys}. */

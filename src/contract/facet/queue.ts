@@ -2,8 +2,7 @@
 
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { QueueRules } from '../model/rules.ts'
-import type { CallOptions, Fence, Receipt, Revision } from './call.ts'
-import type { ExpiryOptions } from './map.ts'
+import type { CallOptions, ExpiryOptions, Fence, Receipt, Revision } from './call.ts'
 import type { NamedTopic } from './topic.ts'
 
 /**

@@ -28,6 +28,7 @@ const INWARD: { readonly [Role in keyof Arguments]: Translation<Arguments[Role]>
   schedule: ({ queue, id }, names) => ({ queue: names.full(queue), id }),
   flow: (flow, names) => ({ ...sentIn(flow, names), children: flow.children.map((child) => sentIn(child, names)) }),
   effects: effectsIn,
+  feed: (feed, names) => feed && { ...feed, to: fullyNamed(feed.to, names) },
   change: (change, names) =>
     'map' in change && change.map !== undefined ? { ...change, map: names.full(change.map) } : change,
   options: (options, names) => {
@@ -49,6 +50,11 @@ const INWARD: { readonly [Role in keyof Arguments]: Translation<Arguments[Role]>
  */
 const OUTWARD: { readonly [Role in keyof Results]: Translation<Results[Role], [subject: string]> } = {
   list: (items, names) => ownItems(items, 'name', (name) => names.own(name)),
+  feedList: (feeds, names) =>
+    ownItems(feeds, 'name', (name) => names.own(name)).map((feed) => ({
+      ...feed,
+      target: names.own(feed.target) ?? feed.target,
+    })),
   lockList: (locks, names) => ownItems(locks, 'name', (name) => names.ownLock(name)),
   scheduleList: (schedules, names) => ownItems(schedules, 'queue', (queue) => names.own(queue)),
   outcomes: (ends, names) =>
@@ -84,7 +90,7 @@ const OUTWARD: { readonly [Role in keyof Results]: Translation<Results[Role], [s
     ),
 }
 
-const LISTS: ReadonlySet<Operation['result']> = new Set(['list', 'lockList', 'scheduleList'] as const)
+const LISTS: ReadonlySet<Operation['result']> = new Set(['list', 'feedList', 'lockList', 'scheduleList'] as const)
 
 /**
  * Wraps a driver for one application.

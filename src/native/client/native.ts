@@ -64,12 +64,12 @@ export interface NativeDriver extends CompleteDriver {
  * call settles; values handed out are views of the frames that brought them.
  */
 export function nativeDriver(options: NativeDriverOptions, router: Router = new Router(options)): NativeDriver {
-  const maps = new NativeMaps(router, (...write) => writeFenced(router, ...write))
-  if (router.invariants !== undefined) new ReadBackCheck(router, router.invariants)
   const topics = lazy(() => new NativeTopics(router))
   let madeQueues: NativeQueues | undefined
   const queues = (): NativeQueues =>
     (madeQueues ??= new NativeQueues(router, { ...options, maps }, (name, call) => topics().prepare(name, call)))
+  const maps: NativeMaps = new NativeMaps(router, (...write) => writeFenced(router, ...write), queues)
+  if (router.invariants !== undefined) new ReadBackCheck(router, router.invariants)
   if (options.notes !== undefined) queues()
   const eventualMaps = lazy(() => new NativeEventualMaps(router))
   const registers = lazy(() => new NativeRegisters(router))

@@ -10,6 +10,7 @@ import { type Case, ConformanceError, caseContext } from './case.ts'
 import { MAP_DELETES, QUEUE_DELETES } from './delete-case.ts'
 import { EVENTUAL_CASES } from './eventual-case.ts'
 import { ATOMIC_CASES, EXPIRY_CASES } from './expiry-case.ts'
+import { FEED_CASES } from './feed-case.ts'
 import type { Lack } from './lack.ts'
 import { LOCK_CASES } from './lease-case.ts'
 import { CALL_CASES, CONDITION_CASES, RECORD_CASES, REGISTER_CASES, SCAN_CASES } from './map-case.ts'
@@ -112,6 +113,7 @@ export const conformance: readonly FacetCase[] = [
   ...LOCK_CASES,
   ...PEER_CASES,
   ...TRANSACTION_CASES,
+  ...FEED_CASES,
   ...NODE_CASES,
   ...NAMESPACE_CASES,
 ].map(({ name, run }) => ({ name, run: (context) => runWithFacets(run, context) }))

@@ -17,9 +17,11 @@ import type {
   ChangedKeysOptions,
   Expiry,
   ExpiryOptions,
+  FedMap,
   Fence,
   FillOptions,
   KeyRange,
+  MapFeed,
   MapLimit,
   MapSize,
   Maps,
@@ -35,11 +37,13 @@ import type {
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
+import type { ChangeKind } from '../../contract/convention/feed.ts'
 import { changedRange, closed, invalidCursor, wrongRevision } from '../../contract/errors.ts'
 import type { TracedOptions } from '../../contract/facet/call.ts'
 import type { TracedCall } from '../../telemetry/span.ts'
 import { withTrace } from '../../telemetry/trace/headers.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
+import { MemoryFeeds } from './feeds.ts'
 
 interface Stored {
   readonly value: Uint8Array
@@ -66,6 +70,7 @@ const WRITTEN: Receipt = MEMORY_RECEIPT
 const LOCAL: Receipt = { ...WRITTEN, guarantee: 'local' }
 
 export class MemoryKeyValue implements Maps, Watches, Expiry {
+  readonly fed: MemoryFeeds = new MemoryFeeds()
   readonly #tables = new Map<string, Table>()
   readonly #history: ChangeHistory
   readonly #calls: MemoryCalls
@@ -148,7 +153,7 @@ export class MemoryKeyValue implements Maps, Watches, Expiry {
       const isHuge = ({ size }: { readonly size: number }): number => Number(total > bytes && size > bytes / 2)
       for (const { key, size } of sizes.sort((one, other) => isHuge(other) - isHuge(one))) {
         if (records.size <= keys && total <= bytes) break
-        this.#drop(map, key, 'expired')
+        this.#drop(map, key, 'evicted')
         total -= size
       }
       return sizes.length - records.size
@@ -206,6 +211,18 @@ export class MemoryKeyValue implements Maps, Watches, Expiry {
     })
   }
 
+  setFeed(map: string, feed: MapFeed | undefined, options: CallOptions): Promise<void> {
+    return this.#calls.answer(options, () => {
+      if (this.fed.targets === undefined) throw new TroupeError('UNSUPPORTED', 'a feed needs queues and topics')
+      const { records } = this.#table(map)
+      if (this.fed.set(map, feed)) for (const [key, { value }] of records) this.fed.written(map, key, value)
+    })
+  }
+
+  feeds(options: CallOptions): Promise<readonly FedMap[]> {
+    return this.#calls.answer(options, () => this.fed.all)
+  }
+
   /** Throws `CONFLICT` unless the key has the required revision, if a write requires one. */
   checkRevision(map: string, key: string, ifRevision: Revision | undefined): void {
     const revision = this.#table(map).records.get(key)?.revision ?? 0n
@@ -238,6 +255,12 @@ export class MemoryKeyValue implements Maps, Watches, Expiry {
   }
 
   put(map: string, key: string, value: Uint8Array, options: ExpiryOptions & TracedOptions = {}): Revision {
+    this.fed.check(map, key, value)
+    return this.store(map, key, value, options)
+  }
+
+  /** Writes a key even if the target of its feed is full. */
+  store(map: string, key: string, value: Uint8Array, options: ExpiryOptions & TracedOptions): Revision {
     const { keys, records, guards } = this.#table(map)
     guards.delete(key)
     const former = records.get(key)
@@ -249,6 +272,7 @@ export class MemoryKeyValue implements Maps, Watches, Expiry {
     records.delete(key)
     records.set(key, { ...stored, expiry })
     this.#history.add(map, { type: 'set', key, ...stored, cursor: `${stored.revision}`, ...headersOf(options.trace) })
+    this.fed.written(map, key, value, former?.value)
     return stored.revision
   }
 
@@ -315,7 +339,7 @@ export class MemoryKeyValue implements Maps, Watches, Expiry {
     return expiry === undefined ? entry : { ...entry, ttl: Math.max(1, Math.ceil(expiry.priority - this.#now)) }
   }
 
-  #drop(map: string, key: string, type: 'delete' | 'expired', trace?: TracedCall): Revision | undefined {
+  #drop(map: string, key: string, kind: Exclude<ChangeKind, 'set'>, trace?: TracedCall): Revision | undefined {
     const table = this.#tables.get(map)
     const stored = table?.records.get(key)
     if (table === undefined || stored === undefined) return undefined
@@ -323,7 +347,9 @@ export class MemoryKeyValue implements Maps, Watches, Expiry {
     table.keys.splice(positionOf(table.keys, key), 1)
     if (stored.expiry !== undefined) this.#expiries.remove(stored.expiry)
     const revision = this.#nextRevision()
+    const type = kind === 'delete' ? kind : 'expired'
     this.#history.add(map, { type, key, revision, cursor: `${revision}`, ...headersOf(trace) })
+    this.fed.removed(map, key, kind, stored.value)
     return revision
   }
 

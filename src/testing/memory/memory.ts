@@ -112,6 +112,7 @@ function timedFacets(ports: MemoryPorts, calls: MemoryCalls, { locks, keyValue, 
     checkFence,
     schedules: (scheduled) => new MemorySchedules(ports, calls, scheduled),
   })
+  keyValue.fed.targets = queues
   return {
     expiry: keyValue,
     atomics: new MemoryAtomics(keyValue, calls, ports.clock),

@@ -15,6 +15,7 @@ import type {
   Fence,
   Flows,
   InspectedMessage,
+  MapFeed,
   MessageState,
   Messages,
   NamedQueue,
@@ -394,6 +395,7 @@ export class MemoryQueues implements Queues, QueueAdmin, Messages, Flows, Schedu
     for (const effect of effects) {
       if (effect.type === 'set' || effect.type === 'delete')
         keyValue.checkRevision(effect.map, effect.key, effect.ifRevision)
+      if (effect.type === 'set') keyValue.fed.check(effect.map, effect.key, effect.value)
       if (effect.type === 'send' && !this.#queue(effect.queue).hasRoomFor(effect.message))
         throw queueFull(effect.queue.name)
       if (effect.type === 'publish') topic.define(effect.topic)
@@ -401,10 +403,15 @@ export class MemoryQueues implements Queues, QueueAdmin, Messages, Flows, Schedu
     }
   }
 
+  define(target: MapFeed['to']): void {
+    if (target.kind === 'topic') this.#services.topic.define(target)
+    else this.#queue(target)
+  }
+
   apply(effects: readonly Effect[], { shard, number }: Pick<MemoryMessage, 'shard' | 'number'>): void {
     const { keyValue, topic } = this.#services
     for (const effect of effects) {
-      if (effect.type === 'set') keyValue.put(effect.map, effect.key, effect.value, effect)
+      if (effect.type === 'set') keyValue.store(effect.map, effect.key, effect.value, effect)
       else if (effect.type === 'delete') keyValue.remove(effect.map, effect.key)
       else if (effect.type === 'publish') topic.append(effect.topic, effect, number)
     }

@@ -30,6 +30,22 @@ export const DATA: Pages = {
     prints: ['room 7', '1', '1'],
   },
   'docs/guide/data/expiry-and-counters.md': { end: CLOSE, prints: ['7', '4711', 'true 4 0'] },
+  'docs/guide/data/feeds.md': {
+    reader: `
+      const reminded = Promise.withResolvers<string>()
+      const copied = Promise.withResolvers<string>()
+      const remind = (key: string, items: string[]) => reminded.resolve(key + ' ' + items)
+      const sql = (_: string, values: unknown[]) => copied.resolve(values.join(' '))`,
+    end: `
+      await troupe.map(carts).touch('ann', 1)
+      await troupe.map(users).set('7', { email: 'ann@example.org' })
+      const copying = copyPrices().catch(() => {})
+      while (!(await troupe.map(byEmail).get('ann@example.org/7')));
+      console.log(await reminded.promise, await copied.promise, await troupe.map(byEmail).get('ann@example.com/7'))
+      ${CLOSE}
+      await copying`,
+    prints: ['ann tea tea 90 undefined'],
+  },
   'docs/guide/data/caching.md': {
     end: CLOSE,
     // After a pause of a second between two reads, the second one asks the leader too.

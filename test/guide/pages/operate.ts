@@ -3,7 +3,8 @@ import { CLOSE, type Pages } from './page.ts'
 /** The definitions of the guide "Erase a customer". */
 export const ERASED: string = `
   import { defineEntity, defineMap, defineQueue, defineTopic, defineWorkflow } from 'troupe'
-  const profiles = defineMap<string>('profiles')
+  const profileChanges = defineTopic<string>('profile-changes')
+  const profiles = defineMap<string>('profiles', { feed: profileChanges })
   const deliveries = defineQueue<string>('deliveries', { history: true, maxAttempts: 1 })
   const activity = defineTopic<string>('activity')
   const board = defineEntity('board', {

@@ -44,6 +44,7 @@ const SAMPLES: Record<keyof Arguments, unknown> = {
   flow: { name: 'other', queue, children: [{ queue }] },
   effects: [{ map: 'own' }, { queue }, { topic: { name: 'own' } }],
   change: { map: 'own' },
+  feed: { to: queue },
   options: { fence: { name: 'own' } },
   target: { to: queue },
   subscription: {},
@@ -90,9 +91,10 @@ describe('the table of operations', () => {
   test.each(lists)('`$name` lists only the items of the namespace, also for a program without one', async (row) => {
     const names = row.facet === 'locks' ? ['a', '~shop~b', '~blog~c'] : ['a', 'shop~b', 'blog~c']
     const field = row.facet === 'schedules' ? 'queue' : 'name'
-    const items = names.map((name) => ({ [field]: name }))
-    expect((await callIn('shop', row, items)).result).toEqual([{ [field]: 'b' }])
-    expect((await callIn('', row, items)).result).toEqual([{ [field]: 'a' }])
+    const itemOf = (name: string) => ({ [field]: name, ...(row.name === 'maps.feeds' && { target: name }) })
+    const items = names.map(itemOf)
+    expect((await callIn('shop', row, items)).result).toEqual([itemOf('b')])
+    expect((await callIn('', row, items)).result).toEqual([itemOf('a')])
     expect((await callIn('*', row, items)).result).toEqual(items)
   })
 })

@@ -37,6 +37,7 @@ import { drainWorkload } from '../drain.ts'
 import { entityWorkload } from '../entity.ts'
 import { eventualWorkload } from '../eventual.ts'
 import { expiryWorkload } from '../expiry/expiry.ts'
+import { feedWorkload } from '../feed.ts'
 import { lifetimeWorkload } from '../lifetime.ts'
 import { lockWorkload } from '../lock.ts'
 import { mapsWorkload } from '../maps.ts'
@@ -76,6 +77,7 @@ export const WORKLOADS = [
   'transfer',
   'deletion',
   'watch',
+  'feed',
   'drain',
   'mixed',
   'emptied',
@@ -115,6 +117,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   transfer: transferWorkload,
   deletion: deletionWorkload,
   watch: watchWorkload,
+  feed: feedWorkload,
   drain: drainWorkload,
   mixed: mixedWorkload,
   emptied: emptiedWorkload,

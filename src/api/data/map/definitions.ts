@@ -3,8 +3,9 @@
  * of namesakes that both have keys, and stores the `ttl` and `limit` for tools.
  */
 
-import { defined } from '../../../base/argument.ts'
+import { defined, LONGEST_MS } from '../../../base/argument.ts'
 import { pauseLength } from '../../../base/backoff.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { isTransient } from '../../../call/retry.ts'
@@ -13,6 +14,7 @@ import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { outside } from '../../../contract/middleware/within.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import { catalogueOf, entryKey, isOwnMap, isSameMap, type KnownMap, readTopic, shortName } from './catalogue.ts'
+import type { Feeding } from './feed.ts'
 import { Gate, type GatePorts } from './gate.ts'
 import { listMaps } from './listing.ts'
 import { byShortName, HIDDEN_KEYS, hiddenBy, hidingText } from './namesakes.ts'
@@ -30,10 +32,8 @@ export interface DefinitionPorts extends GatePorts {
   readonly log: Log
 }
 
-export type UsedDefinition = { readonly name: string } & (
-  | { readonly consensus: 'paxos' }
-  | { readonly consistency: 'strong' | 'eventual' }
-)
+export type UsedDefinition = { readonly name: string } & Feeding &
+  ({ readonly consensus: 'paxos' } | { readonly consistency: 'strong' | 'eventual' })
 
 /** The maps with keys by their short names, and the size of the catalogue. */
 interface Survey {
@@ -57,6 +57,9 @@ export class Definitions {
   }
   /** The definitions whose comparison has not ended. */
   readonly #open = new Set<KnownMap>()
+  /** The feeds that this program has named, each with the name of its map. Each counts once, so that two do not take turns. */
+  readonly #feeds = new Set<string>()
+  readonly #fed = new WeakSet<UsedDefinition>()
   #left = MOST_MAPS
   #isRunning = false
   /** Ends the present pause, because a new definition has come. */
@@ -67,10 +70,14 @@ export class Definitions {
     ports.closed.addEventListener('abort', () => this.#wake?.abort(), { once: true })
   }
 
-  /** Notes that the program uses a definition. The first one of each map counts. Returns the gate, while calls need it. */
+  /**
+   * Notes that the program uses a definition. The first one of each map counts, and so does one with a further feed.
+   * Returns the gate, while calls need it.
+   */
   use(definition: UsedDefinition): Gate | undefined {
     const { name } = definition
     const seen = this.#seen['consensus' in definition ? 'paxos' : definition.consistency]
+    if (definition.feed !== undefined && !this.#fed.has(definition)) this.#feed(definition)
     const known = seen.get(name)
     if (known?.isFree === true || 'isOfTool' in definition || isOwnMap(name)) return undefined
     if (known !== undefined) return known
@@ -81,11 +88,34 @@ export class Definitions {
     const map = knownMap(definition)
     const gate = new Gate(map, this.#ports)
     seen.set(name, gate)
+    this.#compareLater(map)
+    return gate
+  }
+
+  /** The engine gets the feed also if this program never calls the map. A call would repeat a failure. */
+  #feed(definition: UsedDefinition): void {
+    const { name, feed } = definition
+    const text = JSON.stringify([name, feed])
+    this.#fed.add(definition)
+    if (this.#feeds.has(text)) return
+    this.#feeds.add(text)
+    const map = knownMap(definition)
+    const gate = new Gate(map, this.#ports, feed)
+    if (!this.#seen.strong.has(name) && this.#left > 0) this.#compareLater(map)
+    this.#seen.strong.set(name, gate)
+    gate.pass({ timeout: LONGEST_MS }).catch((error: unknown) => {
+      const { log, closed } = this.#ports
+      if (closed.aborted || !isTroupeError(error)) return
+      const message = `the feed of the map '${name}' cannot be set: ${error.message}`
+      log.add({ level: 'error', module: 'map', code: error.code, message })
+    })
+  }
+
+  #compareLater(map: KnownMap): void {
     this.#left--
     this.#open.add(map)
     if (this.#isRunning) this.#wake?.abort()
     else void outside(this.#ports, () => this.#run())
-    return gate
   }
 
   async #run(): Promise<void> {

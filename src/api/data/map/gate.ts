@@ -1,4 +1,7 @@
-/** Holds back the first calls under a definition, and refuses them if it would hide the keys of a map (decision 135). */
+/**
+ * Holds back the first calls under a definition until the engine has its feed. Refuses them if it would hide the keys of a
+ * map (decision 135).
+ */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { lazy } from '../../../base/lazy.ts'
@@ -23,6 +26,7 @@ import {
   mapWords,
   shortName,
 } from './catalogue.ts'
+import { type Feeding, storeFeed } from './feed.ts'
 import { hasKeys, listMaps, probeMaps } from './listing.ts'
 import { hiddenBy, hidingText } from './namesakes.ts'
 
@@ -34,6 +38,7 @@ export interface GatePorts extends RetryPorts {
   readonly driver: CompleteDriver
   /** The driver of the application's calls, below the caches. */
   readonly traced: CompleteDriver
+  readonly hasOneEngine: boolean
   readonly caches: Caches
   readonly opener: MapOpener
   readonly closed: AbortSignal
@@ -43,6 +48,7 @@ export interface GatePorts extends RetryPorts {
 }
 
 export class Gate {
+  readonly #feed: Feeding['feed']
   readonly #map: MapIdentity
   readonly #ports: GatePorts
   /** Undefined before the first call. Also after a refusal, because a conversion may follow it. */
@@ -61,7 +67,8 @@ export class Gate {
     return followedDriver(gated, caches)
   })
 
-  constructor(map: MapIdentity, ports: GatePorts) {
+  constructor(map: MapIdentity, ports: GatePorts, feed?: Feeding['feed']) {
+    this.#feed = feed
     this.#map = map
     this.#ports = ports
   }
@@ -93,10 +100,16 @@ export class Gate {
     if (closed.aborted) return
     // After a lasting error, the driver or its login lacks the means. Or the calls will fail in the same way.
     const hidden = await retry(this.#ports, policy, closed, () => this.#hidden(timeout)).catch(() => [])
-    if (hidden.length === 0 && !closed.aborted) return
-    this.#line = undefined
-    closed.throwIfAborted()
-    throw new TroupeError('CONVERTED', hidingText(this.#map, hidden), { details: { map: this.#map.name } })
+    const [feed, { name }] = [this.#feed, this.#map]
+    try {
+      closed.throwIfAborted()
+      if (hidden.length > 0)
+        throw new TroupeError('CONVERTED', hidingText(this.#map, hidden), { details: { map: name } })
+      if (feed !== undefined) await retry(this.#ports, policy, closed, () => storeFeed(this.#ports, name, feed, CALL))
+    } catch (error) {
+      this.#line = undefined
+      throw error
+    }
   }
 
   async #hidden(timeout: Millis): Promise<readonly MapIdentity[]> {

@@ -7,6 +7,7 @@ import {
   directoryName,
   HASH_RANGE_PLACEMENT,
   hashRangedName,
+  isRanged,
   RANGE_PLACEMENT,
   rangedName,
 } from '../../../base/key/ranged-name.ts'
@@ -40,12 +41,13 @@ import type {
   MergeFunction,
 } from './eventual-map.ts'
 import { checkedLifetime, type Lifetime } from './expiry.ts'
+import { checkedFeed, type Feeding, type FeedOption, noFeed } from './feed.ts'
 import type { LeaderWriteOptions, MapReadOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './map-options.ts'
 
 /**
  * The name and the schema of a map. Made by {@link defineMap}; share one definition among all modules that use the map.
  */
-export interface MapDefinition<Value, Input = Value> extends Lifetime, ValuesOption {
+export interface MapDefinition<Value, Input = Value> extends Lifetime, Feeding, ValuesOption {
   /** Tells the definition of a map from that of a queue or topic. */
   readonly kind: 'map'
   /** The name with its placement, if it has one: `name@placement`. */
@@ -61,7 +63,7 @@ export interface MapDefinition<Value, Input = Value> extends Lifetime, ValuesOpt
 }
 
 /** Options of a map. */
-export interface MapOptions {
+export interface MapOptions extends FeedOption {
   /**
    * `'strong'`, the default: reads and writes are linearizable. Without a majority of the replicas they fail with
    * `NO_QUORUM`. With `'eventual'` every node accepts them without asking the others, and `merge` says what happens to
@@ -144,6 +146,7 @@ const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'ttl',
   'limit',
   'cache',
+  'feed',
 ])
 
 /**
@@ -226,6 +229,7 @@ export function defineMap(name: string, given: object = {}): object {
   checkChoice('consistency', consistency, ['strong', 'eventual'])
   if (onPartition !== undefined) checkChoice('onPartition', onPartition, ['refuse', 'read-stale'])
   checkSchema(`map '${name}'`, schema)
+  checkFeedable(name, options)
   if (options.consensus !== undefined) return paxosDefinition(name, options)
   if (consistency === 'eventual') {
     if (placement !== undefined)
@@ -255,7 +259,16 @@ export function defineMap(name: string, given: object = {}): object {
     ...checkedValues(options),
     ...checkedLifetime(options),
     ...cacheOf(options.cache),
+    ...checkedFeed(options),
   }
+}
+
+/** Only a key that stays in one log keeps the order of its changes. */
+function checkFeedable(name: string, { feed, consensus, consistency, sharding = 'hash', placement }: AnyOptions): void {
+  if (!feed) return
+  const isHashed = sharding === 'hash' && !isRanged(fullName(name, sharding, placement))
+  if (consensus === undefined && consistency !== 'eventual' && isHashed) return
+  throw noFeed(`the map '${name}'`, 'leave out `consensus`, `consistency` and `sharding`')
 }
 
 function fullName(name: string, sharding: Sharding, placement: string | undefined): string {
@@ -273,7 +286,7 @@ function fullName(name: string, sharding: Sharding, placement: string | undefine
 
 type Sharding = Required<MapOptions>['sharding']
 
-interface AnyOptions extends Pick<MapOptions, 'ttl' | 'limit'>, ValuesOption {
+interface AnyOptions extends Pick<MapOptions, 'ttl' | 'limit' | 'feed'>, ValuesOption {
   readonly consistency?: 'strong' | 'eventual'
   readonly onPartition?: OnPartition
   readonly placement?: string

@@ -1,5 +1,6 @@
 /** The entities that a program runs and calls. */
 
+import { defined } from '../../../base/argument.ts'
 import { CronTimes } from '../../../base/calendar/cron.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
@@ -140,7 +141,11 @@ export class Entities implements Working {
         `two definitions of entity '${definition.name}' are in use: share one definition`,
       )
     }
-    const gate = this.#parts.definitions?.use({ name: definition.map, consistency: 'strong' })
+    const gate = this.#parts.definitions?.use({
+      name: definition.map,
+      consistency: 'strong',
+      ...defined({ feed: definition.feed }),
+    })
     const parts = {
       ...this.#parts,
       residentsOf: this.#kind.residentsOf,

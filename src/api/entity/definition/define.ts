@@ -8,6 +8,7 @@ import {
 } from '../../../base/argument.ts'
 import { checkedDuration, type Duration } from '../../../base/duration.ts'
 import type { Millis } from '../../../base/time.ts'
+import { checkedFeed, type FeedOption, noFeed } from '../../data/map/feed.ts'
 import { checkName, placedName } from '../../data/name.ts'
 import { checkedValues, type JsonFitting, type ValuesOption } from '../../data/values.ts'
 import { defineQueue } from '../../message/queue.ts'
@@ -16,7 +17,7 @@ import type { EntityDefinition, EntityHandlers, EntityView, TimerFailure, TimerM
 import type { DefinedSelf } from './timer-types.ts'
 
 /** Options of an entity. Write `state` first, because TypeScript infers the type of `self` from it. */
-export interface EntityOptions<State, Handlers, Queries, Event = never> {
+export interface EntityOptions<State, Handlers, Queries, Event = never> extends FeedOption {
   /** Creates the state of an entity that does not exist yet. This state is stored once a handler has changed it. */
   readonly state: (id: string) => State
   /**
@@ -88,6 +89,7 @@ const OPTIONS: ReadonlySet<string> = new Set([
   'timerAttempts',
   'timerRetry',
   'onTimerFailed',
+  'feed',
 ])
 /** Names that handlers cannot have. With a method `then`, a handle would look like a promise. */
 const RESERVED = ['with', 'then']
@@ -134,6 +136,7 @@ export function defineEntity<
   const queries = options.queries ?? (NO_HANDLERS as Queries)
   checkFunction('state', state)
   if (apply !== undefined) checkFunction('apply', apply)
+  if (apply !== undefined && options.feed) throw noFeed('an entity with `apply`', 'publish its events in its handlers')
   if (onTimerFailed !== undefined) checkFunction('onTimerFailed', onTimerFailed)
   checkIntegerOrInfinity('timerAttempts', timerAttempts, 1)
   const idleMs = checkedDuration('idle', idle, 1)
@@ -159,6 +162,7 @@ export function defineEntity<
     onTimerFailed,
     idle: idleMs,
     ...checkedValues(options),
+    ...checkedFeed(options, true),
   }
 }
 

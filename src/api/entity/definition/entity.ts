@@ -1,6 +1,7 @@
 import type { Duration } from '../../../base/duration.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ExpiryOptions } from '../../../contract/contract.ts'
+import type { Feeding } from '../../data/map/feed.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
 import type { ValuesOption } from '../../data/values.ts'
 import type { FailureRecord } from '../../message/failure-record.ts'
@@ -28,7 +29,8 @@ export interface TimerMessage {
 export interface EntityDefinition<
   Handlers extends EntityHandlers<never> = EntityHandlers<never>,
   Queries extends EntityHandlers<never> = EntityHandlers<never>,
-> extends ValuesOption {
+> extends ValuesOption,
+    Feeding {
   /** Tells the definition of an entity from that of a map, queue or topic. */
   readonly kind: 'entity'
   /** The name of the kind of entity in the cluster. */

@@ -3,6 +3,7 @@
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { hashBytes } from '../../../base/binary/hash.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { ENTITY_FORMAT } from '../../../contract/convention/feed.ts'
 
 export interface StoredTimer {
   /** A number that distinguishes this timer from earlier ones with the same name. */
@@ -56,7 +57,7 @@ export const NO_TIMERS: EntityRecord['timers'] = Object.freeze(new Map())
 
 const FIRST_VERSION = 1
 /** The first byte of a record with more than a state. Encoded values begin with a lower byte. */
-const FORMAT = 16
+const FORMAT = ENTITY_FORMAT
 const DEAD = -1
 /** Begins the `program` of the call that carries a newer shape. No id of a program or a step has a space. */
 const NEWER = 'shape '
@@ -66,6 +67,8 @@ const NEWER = 'shape '
  * Any other record is `[format u8, version u32, timers u32, (name text, number u53, handler text, input blob, slot u32,
  * cron text, time zone text, at f64)*, state blob, (program text, number u53, reply blob)*]`. Without `cron`, the text
  * is empty, and `at` is -1 for a dead timer.
+ *
+ * Engines find the state for a feed: see `contract/convention/feed.ts`.
  *
  * Of two shapes, the older one is the state. The newer one is the reply of a last call, so that Troupe 0.5.0 can read the
  * record. That call names the state to which it belongs, because 0.5.0 keeps it when it changes the state.

@@ -84,6 +84,13 @@ export async function convertMap(
   }
   const opener: MapOpener = { map: (definition) => openMap(definition, parts) }
   const call = callOf(checked)
+  const strong = [from, to].filter(({ kind }) => kind === 'strong').map(({ name }) => name)
+  const fed = cancel ? undefined : (await parts.driver.maps.feeds?.(call))?.find(({ name }) => strong.includes(name))
+  if (fed !== undefined)
+    throw new TroupeError(
+      'UNSUPPORTED',
+      `the feed of the map '${fed.name}' cannot follow its keys: remove it with \`feed: false\` first`,
+    )
   const ports = { parts, opener, call }
   const conversion = new Conversion(new Copy({ ...ports, onProgress }, from, to), { ...ports, from, to })
   return cancel ? conversion.cancel() : conversion.run()

@@ -11,7 +11,7 @@ import { isEqual, totalOf } from './digest.ts'
 import type { Moved } from './engine-move.ts'
 import { finalGroups } from './final-groups.ts'
 import { noteOf, SharedMigrationMark } from './marks.ts'
-import { OWN_NAME, type Plan } from './plan.ts'
+import { OWN_NAME, type Plan, refuseFeeds } from './plan.ts'
 import { type BrokerPorts, differs, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
 
 /** The full names of queues and topics. `'*'` stands for all, except for Troupe's own queues. */
@@ -102,6 +102,7 @@ export class BrokerMove {
       const remedy = state === 'moved' ? 'leave it out' : 'finish or cancel that migration first'
       throw new TroupeError('CONFLICT', `the ${subject} is ${state} in a migration with ${other}: ${remedy}`)
     }
+    await this.#refuseFeeds()
     const losses: string[] = []
     const amounts = { messages: 0, records: 0 }
     for (const queue of queues) {
@@ -161,6 +162,7 @@ export class BrokerMove {
     const began = clock.now()
     await this.#marks.set('frozen')
     await this.#marks.confirm()
+    await this.#refuseFeeds()
     await target.driver.migration?.raise?.(await migrationOf(source).highest(call), call)
     let messages = 0
     for (const queue of this.#chosen.queues) {
@@ -187,6 +189,12 @@ export class BrokerMove {
   #isBegun(subject: MarkSubject): boolean {
     const mark = this.#marks.all.get(subject)
     return mark !== undefined && noteOf(mark).partner === this.#ports.target.label
+  }
+
+  #refuseFeeds(): Promise<void> {
+    const { source, call } = this.#ports
+    const subjects: readonly string[] = subjectsOf(this.#chosen)
+    return refuseFeeds(source, call, ({ kind, target }) => subjects.includes(`${kind} ${target}`))
   }
 
   async #checkUnused({ name }: NamedQueue): Promise<void> {

@@ -13,7 +13,7 @@ import { ChangedKeys } from './changed-keys.ts'
 import { type Comparison, isEqual } from './digest.ts'
 import { KeyCopy } from './key-copy.ts'
 import { SharedMigrationMark } from './marks.ts'
-import { amountsOf, refuseConversions } from './plan.ts'
+import { amountsOf, refuseConversions, refuseFeeds } from './plan.ts'
 import { copyQueues, pausesOf } from './queue-copy.ts'
 import { differs, type Load, type MigrationPorts, migrationOf } from './side.ts'
 import { TopicCopy } from './topic-copy.ts'
@@ -208,6 +208,7 @@ export class EngineMove {
 
   async #checkEmpty(): Promise<void> {
     const { target, call } = this.#ports
+    await refuseFeeds(target, call)
     const found = Object.entries(await amountsOf(target, call)).filter(([, count]) => count > 0)
     if (found.length === 0) return
     const data = found.map(([what, count]) => `${count} ${what}`).join(', ')
@@ -280,6 +281,7 @@ export class EngineMove {
       if (subject !== 'engine' && state !== (this.#source.all.get(subject)?.state ?? 'open'))
         throw new TroupeError('CONFLICT', `a migration with ${other} has changed the ${subject} meanwhile`)
     await refuseConversions(source, call)
+    await refuseFeeds(source, call)
   }
 
   async #copyLocks(): Promise<void> {

@@ -20,10 +20,12 @@ import type {
   CountOptions,
   Demand,
   Expiry,
+  FedMap,
   Fence,
   FillOptions,
   KeyRange,
   KeyReadOptions,
+  MapFeed,
   MapLimit,
   MapMark,
   MapSize,
@@ -52,6 +54,7 @@ import { watch } from '../stream/watch.ts'
 import { FILL, GUARD, INCREMENT, type KeyVerb, SWAP, SWAP_OUT, TAKE, TOUCH } from './atomic.ts'
 import { askChangedKeys } from './changed-keys.ts'
 import { CLEAR } from './clear.ts'
+import { type FeedTargets, listFeeds, setFeed } from './feeds.ts'
 import { getAll } from './get-all.ts'
 import { keyIn, scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
@@ -87,8 +90,11 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   readonly #router: Router
   readonly #ranged: RangedMaps
   readonly #writeFenced: FencedWriter
+  readonly #targets: (() => FeedTargets) | undefined
 
-  constructor(router: Router, writeFenced: FencedWriter) {
+  /** @param targets only `setFeed` needs them */
+  constructor(router: Router, writeFenced: FencedWriter, targets?: () => FeedTargets) {
+    this.#targets = targets
     this.#router = router
     this.#ranged = new RangedMaps(router)
     this.#writeFenced = writeFenced
@@ -164,6 +170,19 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     )
     const result = value === undefined ? { existed, ...written } : written
     return result
+  }
+
+  setFeed(map: string, feed: MapFeed | undefined, options: CallOptions): Promise<void> {
+    return setFeed(
+      { router: this.#router, targets: required(this.#targets, 'the targets of feeds') },
+      map,
+      feed,
+      options,
+    )
+  }
+
+  feeds(options: CallOptions): Promise<readonly FedMap[]> {
+    return listFeeds(this.#router, options)
   }
 
   mark(map: string, mark: MapMark, options: CallOptions): Promise<void> {

@@ -12,6 +12,7 @@ import type {
   EndOfChild,
   Flows as FlowFacet,
   InspectedMessage,
+  MapFeed,
   Maps,
   Messages,
   NamedQueue,
@@ -107,6 +108,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   readonly #maps: QueuePorts['maps']
   readonly #rules: QueueRuleBook
   readonly #sender: Sender
+  readonly #prepareTopic: EffectPorts['prepareTopic']
   readonly #effects: EffectParts
   readonly transactions: NativeTransactions
   readonly #flows: Flows
@@ -126,6 +128,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   constructor(router: Router, ports: QueuePorts, prepareTopic: EffectPorts['prepareTopic']) {
     this.#router = router
     this.#maps = ports.maps
+    this.#prepareTopic = prepareTopic
     const { sharedNotes = {} } = ports
     this.#startReports = new StartReports(router, sharedNotes)
     this.keepNotes = (file) => {
@@ -143,6 +146,13 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
     this.schedules = new NativeSchedules(router, rules)
     this.#results = new ResultWaits(router)
     this.#flows = new Flows({ router, rules, effects: this.#effects })
+  }
+
+  /** Gives all shards the rules of the target of a feed. Resolves with whether it is a queue that has one shard. */
+  async prepareTarget(target: MapFeed['to'], options: CallOptions): Promise<boolean> {
+    if (target.kind === 'queue') return (await this.#rules.current(target, options)).rules.single
+    await this.#prepareTopic(target, options)
+    return false
   }
 
   /** Closes the notes: the application closes the driver, so the running handlers have not killed the process. */

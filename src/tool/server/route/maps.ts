@@ -6,6 +6,7 @@ import { withLifetime } from '../../../api/data/map/find-map.ts'
 import type { MapChange } from '../../../api/data/map/map.ts'
 import { type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { followMap } from '../../../api/message/follow.ts'
+import { storageOf } from '../../../api/runtime/open-troupe.ts'
 import { defined } from '../../../base/argument.ts'
 import { KIND, MAP, notFound, PAYLOADS } from '../../operation/dataset.ts'
 import { flag, integer, optionalText } from '../../operation/field.ts'
@@ -51,8 +52,15 @@ const READER: Target<{ readonly map: typeof MAP; readonly kind: typeof KIND }, P
 export const MAP_ROUTES: Routes = {
   'GET /api/maps': routeOf(LIST_MAPS, onAll('map'), {
     query: listFields('map', 'keys'),
-    answer: async (call) => {
-      const items = listed('map', await call.perform(), call).map(({ name, ...facts }) => ({ map: name, ...facts }))
+    answer: async (call, { troupe }) => {
+      const maps = await call.perform()
+      const feeds = (await storageOf(troupe).driver.maps.feeds?.(call.options)) ?? []
+      const feedOf = new Map(feeds.map(({ name, ...feed }) => [name, feed]))
+      const items = listed('map', maps, call).map(({ name, ...facts }) => ({
+        map: name,
+        ...facts,
+        ...defined({ feed: facts.kind === 'strong' ? feedOf.get(name) : undefined }),
+      }))
       return sortedSlice(items, call.query)
     },
   }),

@@ -10,7 +10,7 @@ import { FACET_NAMES, operationsOf } from '../../../../src/contract/operations.t
 const scheduler = { at: () => ({ cancel() {} }), defer() {} }
 const OPERATIONS = FACET_NAMES.flatMap(operationsOf)
 const READS =
-  /\.(get|getAs|getAllAs|scan|list|time|peek|changedKeys|watch|read|warrant|release|consume|queues|stats|keyStats|hasRate|overview|held|find|era|findLast|inspect|payload|children|outcomes|result|schedules|subscribe|topics|partitions|groups|verify|locks|observe|join|shards|ask)$/
+  /\.(get|getAs|getAllAs|scan|list|feeds|time|peek|changedKeys|watch|read|warrant|release|consume|queues|stats|keyStats|hasRate|overview|held|find|era|findLast|inspect|payload|children|outcomes|result|schedules|subscribe|topics|partitions|groups|verify|locks|observe|join|shards|ask)$/
 
 function engineOf(more: Partial<FacetDriver>): FacetDriver {
   const facets = FACET_NAMES.map((name) => [

@@ -9,6 +9,7 @@ import { Ring } from '../../../../base/collection/ring.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
 import { BatchWriter, type LeaderMicros } from '../../../format/command/batch.ts'
 import { ANSWER_HEAD_BYTES, decodeCommandReply, STATUS } from '../../../format/command/command.ts'
+import { FEED_COMMAND } from '../../../format/command/feed.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import type { Level } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/map-mark.ts'
@@ -56,7 +57,7 @@ export class Proposals {
   /** Raft places or refuses entries in their order. A `Map` would allocate a table each time it becomes empty. */
   readonly #submitted = new Ring<Waiters>(Number.POSITIVE_INFINITY)
   readonly #placed = new Ring<Waiters>(Number.POSITIVE_INFINITY)
-  /** The `ids` of the entries that have a `mark` or a `prepare`, until they are applied. */
+  /** The `ids` of the entries that have a `mark`, a `prepare` or a feed, until they are applied. */
   readonly #barring = new Set<readonly number[]>()
   /** The stages of the next log entry, if one of its commands is traced. */
   #stages: Stages | undefined
@@ -73,7 +74,12 @@ export class Proposals {
     this.#sources.push(source)
     this.#ids.push(id)
     const kind = command[0]
-    if (kind === MARK_COMMAND.mark || kind === MIGRATION_COMMAND.mark || kind === INTENT_COMMAND.prepare)
+    if (
+      kind === MARK_COMMAND.mark ||
+      kind === MIGRATION_COMMAND.mark ||
+      kind === INTENT_COMMAND.prepare ||
+      kind === FEED_COMMAND
+    )
       this.#barring.add(this.#ids)
   }
 

@@ -43,6 +43,14 @@ export interface KeyAccess {
   readonly policy: DamagePolicy | undefined
 }
 
+export interface Accessing {
+  readonly kind: number
+  /** The key and the value of the command, as a change has them. */
+  readonly given: Span
+  readonly time: LeaderMicros
+  readonly isTrial: boolean
+}
+
 export interface KeyOperation {
   readonly kind: number
   readonly value: Span

@@ -38,15 +38,17 @@ import { Barred } from './barred.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
 import { isWithin, keysIn, type MapPart, recordsIn } from './count.ts'
 import { changeOf, lengthAfter, splicedValue, textOf } from './encoded-change.ts'
+import { Eviction } from './eviction.ts'
+import { FeedTable } from './feeds.ts'
 import { Guards } from './guards.ts'
 import type { NextBlock } from './image.ts'
-import { type KeyAccess, operate } from './key-operations.ts'
+import { type Accessing, type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
-import { findIn, firstExpiryOf, type NamedMap, revisionIn, valueIn } from './named-map.ts'
+import { findIn, firstExpiryOf, type NamedMap, revisionIn, takeDue, valueIn } from './named-map.ts'
 import { expectedUntil } from './range-check.ts'
 import { revisionAfter } from './revision.ts'
 import { type DamagePolicy, outdateIfLost } from './salvage.ts'
-import { answerScan, answerUsage, MOST_PAGE_ENTRIES } from './scan.ts'
+import { answerScan, answerSizes, answerUsage, MOST_PAGE_ENTRIES } from './scan.ts'
 
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -62,6 +64,7 @@ const MOST_CACHES = 1024
 /** The maps of a shard. Invariant: `revision` is that of the newest change, and higher than all others. */
 export class KeyValue {
   readonly guards: Guards = new Guards()
+  readonly feeds: FeedTable = new FeedTable(this)
   readonly #maps: Map<string, NamedMap> = new Map()
   /** The sorted names of the maps, from the first time on that somebody lists them. */
   #sorted: SortedNames | undefined
@@ -70,8 +73,7 @@ export class KeyValue {
   #hash: KeyHash
   readonly #cold: ColdStore | undefined
   readonly #policy: DamagePolicy | undefined
-  /** How many bytes the next maps have to move to the cold store. Negative after a map has moved more than its share. */
-  #due = 0
+  readonly #eviction = new Eviction()
   /** Called when a key for which `reportNextChange` was called is written or deleted. */
   keyChanged: (map: string, key: string) => void = () => {}
   /** Called instead of `keyChanged` when a map was cleared. */
@@ -155,19 +157,7 @@ export class KeyValue {
    * how many have left the memory.
    */
   evict(bytes: number, withKeys: boolean): number {
-    let total = 0
-    for (const { table } of this.#maps.values()) total += table?.valueBytes ?? 0
-    let moved = 0
-    for (const { table } of this.#maps.values()) {
-      if (table === undefined || table.valueBytes === 0) continue
-      this.#due += (bytes * table.valueBytes) / total
-      if (this.#due <= 0) continue
-      const left = table.evict(this.#due, withKeys)
-      this.#due -= left
-      moved += left
-    }
-    this.#due = Math.min(this.#due, 0)
-    return moved
+    return this.#eviction.evict(this.#maps, bytes, withKeys)
   }
 
   /** See `Machine.evacuate`. */
@@ -181,6 +171,10 @@ export class KeyValue {
   /** Deletes everything from the cold store. The maps must not be used any more. */
   discard(): void {
     for (const { table } of this.#maps.values()) table?.discard()
+  }
+
+  tableNamed(map: string): Memtable | undefined {
+    return this.#maps.get(map)?.table
   }
 
   maps(): readonly (readonly [string, Memtable])[] {
@@ -200,6 +194,8 @@ export class KeyValue {
       outcome.revision = present
       return
     }
+    if (this.#hasNoRoom(map, time, outcome)) return
+    this.feeds.writing(map, this.#key, this.#value, time)
     outcome.status = STATUS.ok
     outcome.revision = this.revise(time)
     if (demanded < 0) this.#tableOf(map).setLazily(this.#key, this.#value, outcome.revision)
@@ -208,7 +204,7 @@ export class KeyValue {
     this.#note(COMMAND.set, map.name, { bytes: reader.bytes, start, end })
   }
 
-  /** Executes the parts of a bundle that `readBundle` has checked, unless the map is barred. */
+  /** Executes the parts of a bundle that `readBundle` has checked, unless the map is barred or has a feed. */
   setAll({ reader, end, time, outcome }: Task): void {
     readCondition(reader)
     let map: NamedMap
@@ -219,7 +215,8 @@ export class KeyValue {
       error.answer(outcome)
       return
     }
-    outcome.status = STATUS.ok
+    outcome.status = this.feeds.has(map.name) ? STATUS.conflict : STATUS.ok
+    if (outcome.status !== STATUS.ok) return
     while (reader.at < end) {
       const start = reader.at
       this.#readKeyAndValue(reader)
@@ -247,7 +244,9 @@ export class KeyValue {
     outcome.status = STATUS.ok
     outcome.revision = this.revise(time)
     const table = this.#tableOf(map)
-    table.delete(table.find(this.#key), outcome.revision)
+    const record = table.find(this.#key)
+    this.feeds.removing(map, record, 'delete', time)
+    table.delete(record, outcome.revision)
     this.#review(map)
     this.#note(COMMAND.delete, map.name, { bytes: reader.bytes, start, end })
   }
@@ -266,6 +265,7 @@ export class KeyValue {
     const given = { bytes: reader.bytes, start, end: reader.at }
     const lifetime = reader.u53()
     expectEnd(reader, end)
+    if (kind !== KEY_COMMAND.swapOut && kind !== KEY_COMMAND.guard && this.#hasNoRoom(map, time, outcome)) return
     const key = this.#access(map, { kind, given, time, isTrial })
     const present = kind === KEY_COMMAND.fill ? this.guards.idOf(map.name, textOf(given)) : key.revision
     if (demanded < 0 || demanded === present) operate({ kind, value: this.#value, lifetime, time, level, outcome }, key)
@@ -306,15 +306,8 @@ export class KeyValue {
   /** Removes up to `limit` keys that have expired, the same on all replicas. Returns their number. */
   removeExpired(time: LeaderMicros, limit: number): number {
     if (time < this.dueAt) return 0
-    // The heap orders maps with equal expiries by chance. So all maps that are due leave it, and are sorted.
-    const due: NamedMap[] = []
-    for (let map = this.#expiry.peek(); map !== undefined && this.#expiry.lowest <= time; map = this.#expiry.peek()) {
-      this.#expiry.take()
-      map.expiry = undefined
-      due.push(map)
-    }
     let left = limit
-    for (const map of due.sort((a, b) => firstExpiryOf(a) - firstExpiryOf(b) || compareKeys(a.name, b.name))) {
+    for (const map of takeDue(this.#expiry, time)) {
       for (; left > 0 && map.table?.expires === true && firstExpiryOf(map) <= time; left--)
         this.#remove(map, map.table.firstToExpire, KEY_COMMAND.evict, time)
       // The rows of a large table would stay in memory.
@@ -349,6 +342,7 @@ export class KeyValue {
         return
       }
     }
+    this.feeds.clearing(map, time)
     if (size <= ANNOUNCED_KEYS) this.#noteDeletions(map.name, table, time)
     else {
       this.revise(time)
@@ -399,6 +393,8 @@ export class KeyValue {
       return
     }
     const value = splicedValue({ bytes: reader.bytes, start, end: hunks }, former, end)
+    if (this.#hasNoRoom(map, time, outcome, () => value)) return
+    this.feeds.writing(map, this.#key, value, time)
     outcome.status = STATUS.ok
     outcome.revision = this.revise(time)
     this.#tableOf(map).set(this.#key, value, outcome.revision)
@@ -433,13 +429,25 @@ export class KeyValue {
   #checkPlain({ kind, reader, end, time, outcome }: Task): void {
     const demanded = readCondition(reader)
     const map = this.#openMap(reader, true)
+    const start = reader.at
     if (kind === COMMAND.set) this.#readKeyAndValue(reader)
     else readKey(reader, this.#key, this.#hash)
+    const keyEnd = reader.at
     const present = demanded < 0 ? demanded : revisionIn(map, this.#key, time)
     if (kind !== COMMAND.splice) expectEnd(reader, end)
     else if (present === demanded) lengthAfter(valueIn(map, this.#key, time), reader, end)
     outcome.status = present === demanded ? STATUS.ok : STATUS.conflict
     outcome.revision = present === demanded ? 0 : present
+    if (present !== demanded || (kind !== COMMAND.set && kind !== COMMAND.splice) || !this.feeds.has(map.name)) return
+    const spliced = (): Span =>
+      splicedValue({ bytes: reader.bytes, start, end: keyEnd }, valueIn(map, this.#key, time), end)
+    this.#hasNoRoom(map, time, outcome, kind === COMMAND.splice ? spliced : undefined)
+  }
+
+  /** Whether the feed of a map refuses a write of the present key. The outcome then says why. */
+  #hasNoRoom({ name }: NamedMap, time: LeaderMicros, outcome: Outcome, stored?: () => Span): boolean {
+    const isAsked = this.feeds.has(name) && !this.#isChecked
+    return isAsked && this.feeds.refuses(name, this.#key, { time, outcome }, stored ?? this.#value)
   }
 
   /** Executes a part of a transaction that has passed `check`, ignoring its condition. */
@@ -586,14 +594,7 @@ export class KeyValue {
       const isLive = (record: RecordNumber): boolean => this.#ttlOf(table, record) !== undefined
       return { name, keys: owner.version === 0 ? table.size : this.#count({ map: name, table, intervals }, isLive) }
     })
-    const page = sizes.slice(0, limit)
-    reply.u8(STATUS.ok)
-    reply.u53(this.#revision)
-    reply.u32(page.length)
-    for (const { name, keys } of page) {
-      reply.text(name)
-      reply.u53(keys)
-    }
+    answerSizes(reply, this.#revision, sizes.slice(0, limit))
     return true
   }
 
@@ -656,6 +657,7 @@ export class KeyValue {
       if (isTrial) return 0
       const change = value === undefined ? given : changeOf(given, this.#key, value)
       const stored = value === undefined ? this.#value : { ...change, start: change.end - value.length }
+      this.feeds.writing(map, this.#key, stored, time)
       this.#tableOf(map).set(this.#key, stored, this.revise(time), expiresAt)
       this.#review(map)
       this.#note(COMMAND.set, map.name, change)
@@ -693,6 +695,7 @@ export class KeyValue {
   /** Deletes a record, and tells the watches. */
   #remove(map: NamedMap, record: RecordNumber, kind: number, time: LeaderMicros): void {
     const table = this.#tableOf(map)
+    this.feeds.removing(map, record, kind === COMMAND.delete ? 'delete' : 'evicted', time)
     table.writeKey(record, REMOVED_KEY)
     const encoded = REMOVED_KEY.lend()
     table.delete(record, this.revise(time))
@@ -808,12 +811,4 @@ export class KeyValue {
     change.end = end
     this.#changes.add(change)
   }
-}
-
-interface Accessing {
-  readonly kind: number
-  /** The key and the value of the command, as a change has them. */
-  readonly given: Span
-  readonly time: LeaderMicros
-  readonly isTrial: boolean
 }

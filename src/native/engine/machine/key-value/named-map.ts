@@ -2,7 +2,8 @@
 
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { Span } from '../../../../base/binary/span.ts'
-import type { HeapEntry } from '../../../../base/collection/heap.ts'
+import type { Heap, HeapEntry } from '../../../../base/collection/heap.ts'
+import { compareKeys } from '../../../../base/key/key-order.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type ExpiryTime, NO_EXPIRY } from '../../../format/command/key.ts'
 import type { Key } from '../../records/key.ts'
@@ -39,4 +40,15 @@ export function valueIn(map: NamedMap, key: Key, time: LeaderMicros): Uint8Array
 
 export function firstExpiryOf({ table }: NamedMap): ExpiryTime {
   return table?.expires === true ? table.expiryOf(table.firstToExpire) : NO_EXPIRY
+}
+
+/** Takes all maps that are due out of the heap, and sorts them, because the heap orders equal expiries by chance. */
+export function takeDue(expiries: Heap<NamedMap>, time: LeaderMicros): NamedMap[] {
+  const due: NamedMap[] = []
+  for (let map = expiries.peek(); map !== undefined && expiries.lowest <= time; map = expiries.peek()) {
+    expiries.take()
+    map.expiry = undefined
+    due.push(map)
+  }
+  return due.sort((a, b) => firstExpiryOf(a) - firstExpiryOf(b) || compareKeys(a.name, b.name))
 }

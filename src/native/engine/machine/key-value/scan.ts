@@ -133,3 +133,18 @@ function usageOf(
   const bytes = foreign.reduce((left, record) => left - table.lengthOf(record), table.bytes)
   return { keys: table.size - foreign.length, bytes, oldest }
 }
+
+/** Writes the answer to a `maps` query. */
+export function answerSizes(
+  reply: ByteWriter,
+  revision: number,
+  page: readonly { name: string; keys: number }[],
+): void {
+  reply.u8(STATUS.ok)
+  reply.u53(revision)
+  reply.u32(page.length)
+  for (const { name, keys } of page) {
+    reply.text(name)
+    reply.u53(keys)
+  }
+}

@@ -3,6 +3,7 @@
 import type { ByteReader } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { COMMAND, expectEnd, isCommitted, RESOLUTIONS, STATUS } from '../../../format/command/command.ts'
+import { FEED_COMMAND } from '../../../format/command/feed.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { hasLifetime, KEY_COMMAND } from '../../../format/command/key.ts'
@@ -73,6 +74,7 @@ const COMMANDS: readonly Row[] = [
   [[COMMAND.expect, COMMAND.expectRange, MARK_COMMAND.expectStep], notAlone],
   [KINDS.filter(hasLifetime), (task, { keyValue }) => keyValue.operate(task)],
   [KEY_COMMAND.evict, (task, { keyValue }) => keyValue.dropKeys(task)],
+  [FEED_COMMAND, (task, { keyValue }) => keyValue.feeds.run(task), LEVEL_0_6],
 
   [[TOPIC_COMMAND.committed, TOPIC_COMMAND.trim, TOPIC_COMMAND.removeRecords], inTable, LEVEL_0_6],
 

@@ -1,5 +1,6 @@
 /** Tells the replies to plain `set`s before the shard executes them, and changes nothing. See decision 95. */
 
+import { ByteReader } from '../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { BatchReader, type LeaderMicros } from '../../../format/command/batch.ts'
@@ -7,6 +8,7 @@ import { readBundle } from '../../../format/command/bundle.ts'
 import { COMMAND, type CommandHead, readCondition, readHead } from '../../../format/command/command.ts'
 import type { Level } from '../../../format/command/level.ts'
 import { type Predecessor, takePredecessor } from '../../../format/command/predecessor.ts'
+import type { FeedTable } from '../key-value/feeds.ts'
 import { revisionAfter } from '../key-value/revision.ts'
 import type { DatedSessions } from './dated-sessions.ts'
 
@@ -18,6 +20,8 @@ export interface CalmState {
   readonly time: LeaderMicros
   /** From this time on, an entry also makes timed changes, which may take revisions. */
   readonly dueAt: LeaderMicros
+  /** A feed may refuse the sets of its map. */
+  readonly feeds: Pick<FeedTable, 'isEmpty' | 'has'>
 }
 
 /** See `Machine.foresee`. */
@@ -43,8 +47,9 @@ function revisionsOf(batch: BatchReader, state: CalmState, time: LeaderMicros): 
   const revisions: number[] = []
   while (batch.next()) {
     readHead(batch.reader, head)
+    const body = batch.reader.at
     const count = setsOf(batch, head)
-    if (count === 0) return undefined
+    if (count === 0 || (!state.feeds.isEmpty && state.feeds.has(mapOf(batch, head, body)))) return undefined
     const last = head.kind === COMMAND.bundle ? head.sequence + count : head.sequence
     const before = sequences?.get(head.session)
     const isInOrder =
@@ -57,6 +62,13 @@ function revisionsOf(batch: BatchReader, state: CalmState, time: LeaderMicros): 
     sequences.set(head.session, last)
   }
   return undefined
+}
+
+/** Reads the map of a plain `set`, or of a bundle, which begins with its kind and its count. */
+function mapOf({ reader }: BatchReader, { kind }: CommandHead, body: number): string {
+  const own = new ByteReader(reader.bytes, body + (kind === COMMAND.bundle ? 2 : 0))
+  readCondition(own)
+  return own.text(KEY_LIMIT_BYTES)
 }
 
 /** Returns how many keys a command sets without a condition; 0 for any other command. Throws `malformed`. */

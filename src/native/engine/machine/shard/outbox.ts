@@ -238,6 +238,12 @@ export class OutboxTable implements Table, OutboxView {
     return sequence
   }
 
+  /** The sequence of the first command of a lane that has no room within this share. It is also the command's time. */
+  fullSince(lane: Lane, share: number): LeaderMicros | undefined {
+    const open = this.#lanes.get(keyOf(lane))
+    return this.#hasRoom(open, share) ? undefined : open?.pending.at(0)?.sequence
+  }
+
   query(): boolean {
     return false
   }

@@ -15,6 +15,7 @@ import {
   readHead,
   STATUS,
 } from '../../../format/command/command.ts'
+import { FEEDS_QUERY } from '../../../format/command/feed.ts'
 import { expectLevel, FIRST_LEVEL, LEVEL, type Level } from '../../../format/command/level.ts'
 import { type Predecessor, takePredecessor, type WillTake } from '../../../format/command/predecessor.ts'
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
@@ -210,6 +211,7 @@ export class Shard implements Machine {
       if (kind === QUERY.scan && this.#keyValue.scan(reader, answer)) return answer.lend()
       if (kind === QUERY.usage && this.#keyValue.usage(reader, answer)) return answer.lend()
       if (kind === QUERY.maps && this.#keyValue.list(reader, answer, this.#tables.intervals)) return answer.lend()
+      if (kind === FEEDS_QUERY && this.#keyValue.feeds.query(kind, reader, answer)) return answer.lend()
       if (isMigrationQuery(kind)) return this.#answerMigration(query, answer, now?.() ?? 0)
       if (this.#tables.asked(kind).query(kind, reader, answer)) return answer.lend()
       this.#fail(Object.values(QUERY).some((known) => known === kind) ? STATUS.malformed : STATUS.unsupported)
@@ -258,7 +260,8 @@ export class Shard implements Machine {
 
   willRun(command: Uint8Array, time: LeaderMicros, willTake: WillTake): boolean {
     if (this.#tables.intents.size > 0 || this.#tables.marks.mayBar(command)) return false
-    if (this.#tables.migration.engine !== undefined) return false
+    // A feed may refuse this command, or the one before it.
+    if (this.#tables.migration.engine !== undefined || !this.#keyValue.feeds.isEmpty) return false
     // The keys of an interval may move to another shard at any time.
     return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), willTake)
   }
@@ -266,7 +269,8 @@ export class Shard implements Machine {
   foresee(entry: Uint8Array): readonly number[] | undefined {
     if (this.#mayHinder || this.#keyValue.guard !== undefined) return undefined
     const { revision, time, dueAt } = this
-    return foreseeSets(entry, { sessions: this.#sessions.dated, level: this.#level, revision, time, dueAt })
+    const { feeds } = this.#keyValue
+    return foreseeSets(entry, { sessions: this.#sessions.dated, level: this.#level, revision, time, dueAt, feeds })
   }
 
   /** Whether a restore, a move, a transaction or a migration may refuse or delay a write. */
@@ -463,7 +467,13 @@ export class Shard implements Machine {
       else this.#tableOf(kind).run(task)
     }
     if (session !== undefined && runTogether(bundle, session, runAll)) return
-    runApart(bundle, (body) => this.#executeOne(head, { reader: body, end: body.end }))
+    // Later commands name only the last part. So after a part that a feed has sent back, no further one may run.
+    let isSentBack = false
+    runApart(bundle, (body) => {
+      if (isSentBack) this.#fail(STATUS.overloaded)
+      else this.#executeOne(head, { reader: body, end: body.end })
+      isSentBack = this.#outcome.status === STATUS.overloaded && !this.#keyValue.feeds.isEmpty
+    })
   }
 
   #executeOne(head: CommandHead, batch: Pick<BatchReader, 'reader' | 'end'>): void {
@@ -519,6 +529,7 @@ export class Shard implements Machine {
   /** Runs the commands that have waited for keys, and whose turn has come. */
   #resumeAll(): void {
     const { intents } = this.#tables
+    this.#keyValue.feeds.isResuming = true
     for (let claim = intents.takeReady(); claim !== undefined; claim = intents.takeReady()) {
       this.#outcome.extra = undefined
       try {
@@ -528,6 +539,7 @@ export class Shard implements Machine {
       }
       this.resumed(claim.ticket, this.#encodeReply())
     }
+    this.#keyValue.feeds.isResuming = false
   }
 
   #resume(claim: Claim): void {

@@ -7,6 +7,7 @@ import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { SINCE } from '../former/rules.ts'
 import { IntentTable } from '../intent/intent.ts'
+import { FEED_TABLE } from '../key-value/feeds.ts'
 import { GUARD_TABLE } from '../key-value/guards.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import { LeaseTable } from '../lease/lease.ts'
@@ -27,7 +28,7 @@ import { IntervalTable } from './intervals.ts'
 import { MapMarkTable } from './map-marks.ts'
 import { OutboxTable } from './outbox.ts'
 
-const TYPES: number = Math.max(MIGRATION_TABLE, GUARD_TABLE) + 1
+const TYPES: number = Math.max(MIGRATION_TABLE, GUARD_TABLE, FEED_TABLE) + 1
 
 export class Tables implements LeaderView {
   /** The level of the log entry that is being executed. */
@@ -104,7 +105,9 @@ export class Tables implements LeaderView {
       this.marks,
       this.migration,
       keyValue.guards,
+      keyValue.feeds,
     ]
+    this.#connectFeeds(limits.feeds)
     this.queues.isBarred = this.schedules.isBarred = (queue) => this.migration.ownBar('queue', queue) !== undefined
     keyValue.keyChanged = (map, key) => {
       if (this.level >= SINCE.detachedKeys) this.leases.keyChanged(map, key)
@@ -117,6 +120,16 @@ export class Tables implements LeaderView {
     })
   }
 
+  #connectFeeds(limit: number): void {
+    this.keyValue.feeds.ports = {
+      limit,
+      emit: (shard, part) => this.outbox.emit(shard, part, this.level),
+      fullSince: (lane, share) => this.outbox.fullSince(lane, share),
+      partitionsOf: (topic) => this.topics.partitionsOf(topic),
+      isMigrating: (kind, name) => this.migration.ownBar(kind, name) !== undefined,
+    }
+  }
+
   /**
    * The next time at which a table has something to do. The code names each table, because V8 reads a property of five
    * classes slowly in a loop.
@@ -124,7 +137,7 @@ export class Tables implements LeaderView {
   get dueAt(): LeaderMicros {
     const { outbox, leases, schedules, queues, topics } = this
     const ofDates = Math.min(schedules.dueAt, topics.dueAt) + this.calendar.lead
-    return Math.min(outbox.dueAt, leases.dueAt, queues.dueAt, ofDates, this.keyValue.dueAt)
+    return Math.min(outbox.dueAt, leases.dueAt, queues.dueAt, ofDates, this.keyValue.dueAt, this.keyValue.feeds.dueAt)
   }
 
   advance(time: LeaderMicros, level: Level): void {

@@ -29,6 +29,8 @@ export interface MachineLimits {
   readonly lanes: number
   /** Queues and topics to which one other shard can send at the same time. Messages for others wait in that shard. */
   readonly lanesReceived: number
+  /** Maps and entities that have a feed. */
+  readonly feeds: number
   /** Queues. */
   readonly queues: number
   /** Empty queues that are kept ready for the next message. Of other empty queues, only the rules stay in memory. */
@@ -80,6 +82,7 @@ export const MACHINE_LIMITS: MachineLimits = {
   pendingBytes: 64 * MIB,
   lanes: 65_536,
   lanesReceived: 1_000_000,
+  feeds: 1000,
   queues: 100_000,
   readyQueues: 32,
   windows: 1_000_000,

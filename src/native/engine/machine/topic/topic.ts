@@ -110,6 +110,12 @@ export class TopicTable implements Table, TopicView {
     for (const { partitions } of this.#topics.values()) for (const { log } of partitions?.values() ?? []) yield log
   }
 
+  /** The number of partitions of a topic that has rules. */
+  partitionsOf(name: string): number | undefined {
+    const topic = this.#topics.get(name)
+    return topic?.isConfigured === true ? topic.settings.partitions : undefined
+  }
+
   leaseEnded(lease: number, at: Moment): void {
     this.#groups.leaseEnded(lease, at)
   }

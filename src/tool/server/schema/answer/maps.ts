@@ -4,6 +4,8 @@ import type { JsonValue, Warned } from './basic.ts'
 
 /** An item of `GET /api/maps`, whose answer is a `Page`. */
 export interface MapItem extends MapAnswer {
+  /** The target of the map's feed, if it has one. */
+  readonly feed?: { readonly kind: 'queue' | 'topic'; readonly target: string }
   readonly keys: number
 }
 

@@ -3,6 +3,7 @@ import { defineMap } from '../../../../../src/api/data/map/map.ts'
 import type { PeekOptions } from '../../../../../src/api/message/queue/troupe-queue.ts'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
+import { storageOf } from '../../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { TopicNames } from '../../../../../src/tool/server/service/topic-names.ts'
 import { openWorld } from '../../../api/message/world.ts'
@@ -98,6 +99,14 @@ describe('maps', () => {
     expect(second).toMatchObject({ items: [{ key: 'b/3', value: 'value of b/3' }] })
     expect(second.next).toBeUndefined()
     expect((await api.get('GET /api/maps')).items).toContainEqual({ map: 'users', keys: 5, kind: 'strong' })
+  })
+
+  test('the list of maps names the target of a feed', async () => {
+    const to = { kind: 'queue', name: 'changes', rules: undefined } as const
+    await storageOf(api.troupe).driver.maps.setFeed?.('users', { to, existing: false, isOfEntities: false }, {})
+    await api.troupe.map(users).set('ann', 'Ann')
+    const feed = { kind: 'queue', target: 'changes' }
+    expect((await api.get('GET /api/maps')).items).toContainEqual({ map: 'users', keys: 1, kind: 'strong', feed })
   })
 
   test('clearing a map through the HTTP API answers with the number of its keys', async () => {

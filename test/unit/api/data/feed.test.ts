@@ -1,0 +1,133 @@
+/** The option `feed` of maps and entities, in the memory driver and on a node. */
+
+import { describe, expect, onTestFinished, test } from 'vitest'
+import {
+  defineEntity,
+  defineMap,
+  defineQueue,
+  defineTopic,
+  memoryDriver,
+  open,
+  type Troupe,
+} from '../../../../src/entry/index.ts'
+
+const changes = defineTopic('changes', { partitions: 1 })
+const cart = defineEntity('cart', {
+  feed: changes,
+  state: () => ({ items: [] as string[] }),
+  handlers: {
+    add: (self, item: string) => void self.state.items.push(item),
+    remind: (self) => self.setTimer('add', { cron: '0 3 1 1 *', input: ['late'] }),
+  },
+})
+
+async function read(troupe: Troupe, count: number): Promise<unknown[][]> {
+  const found: unknown[][] = []
+  for await (const { records } of troupe.topic(changes).subscribe({ from: 'earliest' })) {
+    found.push(...records.map(({ headers, key, value }) => [headers['troupe-change'], key, value]))
+    if (found.length >= count) break
+  }
+  return found
+}
+
+describe.each([
+  ['the memory driver', () => open({ driver: memoryDriver(), entities: [cart] })],
+  ["Troupe's engine", () => open({ entities: [cart], logLevel: 'error' })],
+])('on %s', { tags: 'long' }, (_, opened) => {
+  async function start(): Promise<Troupe> {
+    const troupe: Troupe = await opened()
+    onTestFinished(() => troupe.close())
+    return troupe
+  }
+
+  test('a definition without a feed leaves it, and `feed: false` removes it', async () => {
+    const troupe = await start()
+    const plain = troupe.map(defineMap('stock'))
+    await plain.set('tea', 1)
+    await troupe.map(defineMap('stock', { feed: { to: changes, existing: true } })).get('tea')
+    await read(troupe, 1)
+    await plain.increment('tea', 1)
+    await troupe.transaction((t) => t.delete(defineMap('stock'), 'tea'))
+    await read(troupe, 3)
+    await troupe.map(defineMap('stock', { feed: false })).set('tea', 3)
+    await troupe.map(defineMap('stock', { feed: changes })).set('tea', 4)
+    expect(await read(troupe, 4)).toEqual([
+      ['set', 'tea', 1],
+      ['set', 'tea', 2],
+      ['delete', 'tea', 2],
+      ['set', 'tea', 4],
+    ])
+  })
+
+  test('writers that outrun a feed are not refused, and each write is sent', async () => {
+    const troupe = await start()
+    const stock = troupe.map(defineMap('stock', { feed: changes }))
+    const values = Array.from({ length: 1500 }, (_value, at) => at)
+    await Promise.all(values.map((at) => stock.set('tea', at, { timeout: '5m' })))
+    expect((await read(troupe, values.length)).map(([, , value]) => value)).toEqual(values)
+  })
+
+  test('the feed of an entity has each new state, and no record for a timer', async () => {
+    const troupe = await start()
+    const large = 'x'.repeat(5000)
+    const entity = troupe.entity(cart, 'a')
+    await entity.add(large)
+    await entity.remind()
+    await entity.add('tea')
+    await troupe.entities(cart).delete('a')
+    expect(await read(troupe, 3)).toEqual([
+      ['set', 'a', { items: [large] }],
+      ['set', 'a', { items: [large, 'tea'] }],
+      ['delete', 'a', { items: [large, 'tea'] }],
+    ])
+  })
+
+  test('a map with a feed cannot be converted', async () => {
+    const troupe = await start()
+    const stock = defineMap('stock', { feed: changes })
+    await troupe.map(stock).set('tea', 1)
+    const converted = troupe.cluster.convert(stock, defineMap('stock', { placement: 'shop' }))
+    await expect(converted).rejects.toMatchObject({ code: 'UNSUPPORTED', message: expect.stringContaining('feed') })
+  })
+})
+
+test.each([
+  { sharding: 'range' },
+  { sharding: 'directory' },
+  { sharding: 'hash-range' },
+  { consensus: 'paxos' },
+  { consistency: 'eventual', merge: 'keep-both' },
+])('a map with %j cannot have a feed', (kind) => {
+  expect(() => defineMap('m', { ...(kind as object), feed: changes })).toThrow(
+    expect.objectContaining({ code: 'UNSUPPORTED' }),
+  )
+})
+
+test('an entity that keeps events cannot have a feed', () => {
+  const define = () => defineEntity('e', { state: () => 0, apply: (state) => state, handlers: {}, feed: changes })
+  expect(define).toThrow(expect.objectContaining({ code: 'UNSUPPORTED' }))
+})
+
+test.each([true, null, 'changes', defineMap('m'), { to: changes, existing: 1 }, { to: changes, from: 0 }])(
+  'the feed %j is refused',
+  (feed) => {
+    expect(() => defineMap('m', { feed: feed as never })).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }))
+  },
+)
+
+test.each([
+  [
+    'a driver without feeds',
+    () => {
+      const driver = memoryDriver()
+      return { driver: { ...driver, maps: Object.assign(driver.maps, { setFeed: undefined }) } }
+    },
+  ],
+  ['a program with several engines', () => ({ drivers: { maps: memoryDriver(), queues: memoryDriver() } })],
+])('%s refuses the writes of a map with a feed', async (_, engines) => {
+  const troupe: Troupe = await open({ ...engines(), logger: { debug() {}, info() {}, warn() {}, error() {} } } as never)
+  onTestFinished(() => troupe.close())
+  const stock = defineMap('stock', { feed: defineQueue('changes') })
+  await expect(troupe.map(stock).set('tea', 1)).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+  await expect(troupe.transaction((t) => t.set(stock, 'tea', 1))).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+})
