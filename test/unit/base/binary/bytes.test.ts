@@ -12,8 +12,8 @@ const FIELD = fc.oneof(
   fc.tuple(fc.constant('blob' as const), fc.uint8Array({ maxLength: 90 })),
 )
 
-test('fields arrive whole, whatever the capacity is and however often the writer starts a new buffer', () => {
-  fc.assert(
+test('fields arrive whole, whatever the capacity is and however often the writer starts a new buffer', async () => {
+  await fc.assert(
     fc.property(fc.nat(300), fc.array(fc.array(FIELD), { maxLength: 4 }), (capacity, records) => {
       const writer = new ByteWriter(capacity)
       const taken = records.map((fields) => {
