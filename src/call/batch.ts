@@ -14,8 +14,8 @@ export interface BatchRules<Item, Answer> {
   readonly mostBytes: number
   /** How many batches of one name may be under way. With 1, calls take effect in their order. */
   readonly concurrency: number
-  /** From so many open calls on, two batches take half of them each: the server works on one while the other is answered. */
-  readonly halvesFrom?: number
+  /** From so many open calls on, only one batch is under way, because more would only divide the calls. */
+  readonly gathersFrom?: number
   /**
    * When batches leave: after the present task, or at the end of the turn of the event loop. With `'full'` they also
    * leave as soon as one is full: all of them, so that it overtakes none.
@@ -195,12 +195,9 @@ export class Batcher<Item, Answer> {
     return line
   }
 
-  #isHalved(open: number): boolean {
-    return open >= (this.#rules.halvesFrom ?? Number.POSITIVE_INFINITY)
-  }
-
   #hasRoom({ underWay, open }: Line<Item, Answer>): boolean {
-    return underWay < (this.#isHalved(open) ? 2 : this.#rules.concurrency)
+    const { concurrency, gathersFrom = Number.POSITIVE_INFINITY } = this.#rules
+    return underWay < (open < gathersFrom ? concurrency : 1)
   }
 
   #schedule(line: Line<Item, Answer>): void {
@@ -221,9 +218,8 @@ export class Batcher<Item, Answer> {
   }
 
   /** Takes the calls of the next batch: as many as fit, and of each group the oldest ones. Ended calls need no room. */
-  #take({ ready, groups, open }: Line<Item, Answer>): BatchedCall<Item, Answer>[] {
-    const { mostBytes, uniqueOf, groupOf } = this.#rules
-    const mostCalls = Math.min(this.#rules.mostCalls, this.#isHalved(open) ? open / 2 : Number.POSITIVE_INFINITY)
+  #take({ ready, groups }: Line<Item, Answer>): BatchedCall<Item, Answer>[] {
+    const { mostCalls, mostBytes, uniqueOf, groupOf } = this.#rules
     const taken: BatchedCall<Item, Answer>[] = []
     const keys = new Set<string | undefined>()
     let [count, bytes] = [0, 0]

@@ -68,12 +68,12 @@ async function measure(site, words, { programs: counts, inflights, seconds }) {
   const rows = new Map(inflights.map((inflight) => [inflight, /** @type {number[]} */ ([])]))
   for (const count of counts.split(',').map(Number)) {
     await tell(0)
-    const added = Array.from(
-      { length: count - programs.length },
-      () => new Conversation(words.join(' '), site.fork(PROGRAM, words)),
-    )
-    await Promise.all(added.map((program) => program.heard()))
-    programs.push(...added)
+    // One after the other, because DBOS fails if two programs create its tables at once.
+    while (programs.length < count) {
+      const program = new Conversation(words.join(' '), site.fork(PROGRAM, words))
+      await program.heard()
+      programs.push(program)
+    }
     for (const [inflight, rates] of rows) {
       await tell(inflight)
       await sleep(WARM_UP_MS)

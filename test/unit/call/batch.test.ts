@@ -104,11 +104,12 @@ test('the rules can refuse a call, and learn of the end of each admitted one, al
   expect(ended).toEqual([1, 2])
 })
 
-test('many calls are divided between two batches, and few are not', async () => {
-  const { sent, add, answerAll } = start({ mostCalls: 10, concurrency: 4, halvesFrom: 4 })
-  for (const items of ['abc', 'defgh']) {
-    for (const item of items) void add(item)
-    await answerAll()
+test('few calls leave beside a batch that is under way, and many wait for it', async () => {
+  const { time, sent, add, answerAll } = start({ concurrency: 8, gathersFrom: 3 })
+  for (const item of 'abcd') {
+    void add(item)
+    await time.settle()
   }
-  expect(sent).toEqual(['q: a,b,c', 'q: d,e,f', 'q: g,h'])
+  await answerAll()
+  expect(sent).toEqual(['q: a', 'q: b', 'q: c,d'])
 })

@@ -26,7 +26,7 @@ const PAUSE_MS: Millis = 100
 
 /** By default, one statement is under way for each name, and calls have no size. */
 export interface StatementRules<Item, Answer>
-  extends Partial<Pick<BatchRules<Item, Answer>, 'concurrency' | 'halvesFrom' | 'bytesOf' | 'uniqueOf' | 'groupOf'>> {
+  extends Partial<Pick<BatchRules<Item, Answer>, 'concurrency' | 'gathersFrom' | 'bytesOf' | 'uniqueOf' | 'groupOf'>> {
   readonly isWrite: boolean
   readonly flush?: 'turn'
   /**

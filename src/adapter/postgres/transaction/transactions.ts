@@ -75,8 +75,8 @@ export class PostgresTransactions implements Transactions {
     this.#writes = writes
     this.#commits = new PostgresBatches(parts.database.calls, {
       send: (_, commits, signal) => this.#send(commits, signal),
-      concurrency: 4,
-      halvesFrom: 32,
+      concurrency: 2,
+      gathersFrom: 8,
       // Commits that begin with the same key keep their order.
       groupOf: ({ effects }) => effects.calls.find(({ kind }) => kind !== 'expect')?.key,
       isWrite: true,
