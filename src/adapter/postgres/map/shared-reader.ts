@@ -27,6 +27,8 @@ export interface Follower extends KeyRange {
 }
 
 export class SharedReader {
+  /** The followers that must check their own position. Each page wakes them. */
+  readonly unchecked: Set<Follower> = new Set()
   readonly #parts: PostgresParts
   readonly #map: string
   readonly #over: JoinedSignal
@@ -37,6 +39,7 @@ export class SharedReader {
   /** The smallest range with the keys of all followers. */
   #hull: KeyRange | undefined
   #position: Position
+  #wakeup: Wakeup | undefined
 
   constructor(parts: PostgresParts, map: string, position: Position) {
     this.#parts = parts
@@ -47,6 +50,15 @@ export class SharedReader {
 
   get isOver(): boolean {
     return this.#over.signal.aborted
+  }
+
+  get position(): Position {
+    return this.#position
+  }
+
+  /** Makes it read a page, although no change has been reported. */
+  nudge(): void {
+    this.#wakeup?.nudge()
   }
 
   add(follower: Follower): void {
@@ -60,6 +72,7 @@ export class SharedReader {
   drop(follower: Follower): void {
     if (!this.#followers.delete(follower)) return
     this.#ranges.delete(follower)
+    this.unchecked.delete(follower)
     this.#hull = undefined
     follower.start ??= this.#position
     follower.end = this.#position
@@ -77,6 +90,7 @@ export class SharedReader {
     const { notifier } = this.#parts
     const { signal } = this.#over
     const follow = async (wakeup: Wakeup): Promise<void> => {
+      this.#wakeup = wakeup
       while (!signal.aborted) {
         wakeup.clear()
         if (!(await this.#read())) continue
@@ -110,6 +124,7 @@ export class SharedReader {
       if (follower.bytes > MOST_BYTES) this.drop(follower)
       else follower.wakeup.wake()
     }
+    for (const follower of this.unchecked) follower.wakeup.wake()
     return isQuiet
   }
 }

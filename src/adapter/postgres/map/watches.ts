@@ -64,7 +64,12 @@ export class PostgresWatches implements Watches {
     const leave = onAbort(signal, () => reader.drop(follower))
     try {
       while (follower.start === undefined) await rest(follower, signal)
-      if (follower.start.after > watch.position.after) yield* catchUp(watch)
+      const { start } = follower
+      const isBehind = start.after > watch.position.after
+      if (isBehind) yield* catchUp(watch)
+      // At the same revision, the watch may have counted an earlier change that the reader has not seen.
+      const hasOwnCount = !isBehind && start !== watch.position && watch.position.seen > 0
+      if ((start.after < watch.position.after || hasOwnCount) && !(await check(watch, follower, reader))) return
       while (follower.end === undefined || follower.changes.length > 0) {
         if (follower.changes.length === 0) await rest(follower, signal)
         follower.bytes = 0
@@ -95,6 +100,26 @@ async function* catchUp(watch: Watch, first?: Page): AsyncGenerator<Change, bigi
     watch.signal.throwIfAborted()
     if (page.top !== undefined) return page.top
   }
+}
+
+/**
+ * The reader notices only the loss of changes that it has read. So a watch that has read further checks its own position
+ * after each page, until the reader has reached it. Resolves with false if the reader drops the watch before that.
+ */
+async function check(watch: Watch, follower: Follower, reader: SharedReader): Promise<boolean> {
+  const isAhead = (): boolean => watch.position.after > reader.position.after
+  if (follower.end !== undefined) return false
+  reader.unchecked.add(follower)
+  follower.wakeup.clear()
+  if (isAhead()) reader.nudge()
+  while (reader.unchecked.has(follower)) {
+    if (isAhead()) await rest(follower, watch.signal)
+    const isReached = !isAhead()
+    // Ignore the page, or a watch of a busy map would always stay ahead.
+    await watch.read()
+    if (isReached) return reader.unchecked.delete(follower)
+  }
+  return false
 }
 
 async function rest({ wakeup }: Follower, signal: AbortSignal): Promise<void> {
