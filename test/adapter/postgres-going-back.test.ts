@@ -95,6 +95,23 @@ describe.skipIf(Postgres.programs() === undefined)('a PostgreSQL that goes back 
     expect(stdout).toMatch(/warning.*failed over or was restored/is)
   })
 
+  test('a restart or a crash after a failover does not erase its news', async () => {
+    await (await start({ entities: [] })).close()
+    const era = (change: string) => server.primary.run(`${change}; SELECT troupe.era()`)
+    const micros = await era("UPDATE troupe.eras SET server = 'former'; TRUNCATE troupe.era_marks")
+    const news = `failed over or was restored before ${new Date(Number(micros) / 1000).toISOString()}`
+    const restart = "UPDATE troupe.era_marks SET started = '2000-01-01'"
+    await era(restart)
+    const warned = vi.spyOn(process, 'emitWarning')
+    ends.push(() => warned.mockRestore())
+    const warnings = (text: string) => warned.mock.calls.filter(([words]) => String(words).includes(text)).length
+    await start({ entities: [] })
+    await expect.poll(() => warnings(news)).toBe(1)
+    await era('TRUNCATE troupe.era_marks')
+    const { stdout } = await run(['doctor', '--engine', server.address])
+    expect(stdout.replaceAll(/\s+/g, ' ')).toContain(news)
+  })
+
   test('a reader begins at an offset that the database has lost', async () => {
     const before = (await start()).topic(EVENTS)
     await before.publish(0, LONG)

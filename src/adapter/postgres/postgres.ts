@@ -232,7 +232,7 @@ function driverOf(parts: PostgresParts, { codec, historyMs, confirmReads, connec
         if (confirmReads && cleanUp === undefined) await followStandby(parts, signal)
         if (!maintains || cleanUp !== undefined) return
         cleanUp = keepUp(parts, historyMs)
-        followEras(parts.poll, ({ news }) => {
+        followEras(parts.poll, (news) => {
           if (news !== undefined) health.report(news)
           for (const rules of [parts.defined, parts.definedTopics]) rules.forget()
           queues.reviewDeliveries()

@@ -2,7 +2,7 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { type Inquiry, type PostgresPoll, ROUND_MS } from '../connection/poll.ts'
+import { type Inquiry, type PostgresPoll, type Question, ROUND_MS } from '../connection/poll.ts'
 
 /** How long new programs and `troupe doctor` tell of it. */
 const NEWS_MS: Millis = 3_600_000
@@ -11,43 +11,43 @@ const EVENTS: Readonly<Record<string, string>> = {
   crashed: 'has crashed or was restored from files before TIME. A restore has lost the later writes',
 }
 
-/** The last era that may have lost writes. */
-interface Era {
-  /** Its first number, which is also its time in microseconds; 0 if there was none. */
-  readonly floor: number
-  /** Undefined if it began long ago, or with a restart. */
-  readonly news: TroupeError | undefined
-  readonly hasMoved: boolean
-}
-
-/** Calls `begun` for each such era, also for the one that began before this program. */
-export function followEras(poll: PostgresPoll, begun: (era: Era) => void): void {
-  let known = 0
-  const inquiry = inquiryOf((era) => {
-    if (era.floor === known) return
-    known = era.floor
-    begun(era)
-  })
+/**
+ * Calls `begun` for each era that may have lost writes, also for the one that began before this program. It gets the
+ * news of a recent failover, restore or crash once, also if a restart has followed.
+ */
+export function followEras(poll: PostgresPoll, begun: (news: TroupeError | undefined) => void): void {
+  let [known, told] = [0, 0]
+  const inquiry: Inquiry = {
+    questions: [questionOf([]), questionOf(Object.keys(EVENTS))],
+    answered([floor = Number.NaN, micros = Number.NaN], [, cause]) {
+      if (!Number.isFinite(floor) || floor === known) return
+      const news = micros === told ? undefined : newsOf(micros, cause)
+      known = floor
+      told = micros
+      begun(news)
+    },
+  }
   poll.add({ everyMs: () => ROUND_MS, inquire: () => inquiry })
 }
 
 /** Resolves with the news of a recent failover or restore. */
 export async function recentMove(poll: PostgresPoll): Promise<TroupeError | undefined> {
-  const found: Era[] = []
-  await poll.ask([inquiryOf((era) => found.push(era))])
-  return found.find(({ hasMoved }) => hasMoved)?.news
+  let news: TroupeError | undefined
+  const answered: Inquiry['answered'] = ([micros = Number.NaN], [cause]) => {
+    news = newsOf(micros, cause)
+  }
+  await poll.ask([{ questions: [questionOf(['moved'])], answered }])
+  return news
 }
 
-function inquiryOf(told: (era: Era) => void): Inquiry {
-  return {
-    questions: [{ kind: 'era', numbers: [NEWS_MS] }],
-    answered([floor = Number.NaN], [cause]) {
-      if (!Number.isFinite(floor)) return
-      const event = EVENTS[cause ?? '']?.replace('TIME', new Date(floor / 1000).toISOString())
-      const message = `PostgreSQL ${event}. Troupe goes on from what the database has: check the work of the last moments before that`
-      const details = { isReached: true, isWritable: true }
-      const news = event === undefined ? undefined : new TroupeError('OUTCOME_UNKNOWN', message, { details })
-      told({ floor, news, hasMoved: cause === 'moved' })
-    },
-  }
+/** Asks for the first number of the newest era, which is also its time. With causes, only such eras count. */
+function questionOf(causes: readonly string[]): Question {
+  return { kind: 'era', name: causes.join(' '), numbers: [NEWS_MS] }
+}
+
+function newsOf(micros: number, cause: string | null | undefined): TroupeError | undefined {
+  const event = EVENTS[cause ?? '']?.replace('TIME', new Date(micros / 1000).toISOString())
+  if (event === undefined) return undefined
+  const message = `PostgreSQL ${event}. Troupe goes on from what the database has: check the work of the last moments before that`
+  return new TroupeError('OUTCOME_UNKNOWN', message, { details: { isReached: true, isWritable: true } })
 }

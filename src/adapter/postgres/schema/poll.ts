@@ -56,10 +56,16 @@ const isMarked = (subject: string): string => `marked && ARRAY['engine', ${subje
  * says in how many milliseconds its loop has work. Kinds that write come last, so that they hold their locks briefly.
  */
 const ANSWERS: Readonly<Record<QuestionKind, string>> = {
-  /** The answer is the floor of the era. The note is its cause, unless that is more than `a` milliseconds ago. */
+  /**
+   * The answer is the floor of the newest era, or of the newest recent one with a cause among the words of `name`. The
+   * note is its cause, unless that is more than `a` milliseconds ago.
+   */
   era: `PERFORM @.era() WHERE current_setting('transaction_read_only') = 'off';
     RETURN QUERY SELECT q.place, e.floor::float8, CASE WHEN e.floor / 1000 > moment - q.a THEN e.cause END
-    FROM ${ASKED}, (SELECT * FROM @.eras ORDER BY number DESC LIMIT 1) e;`,
+    FROM ${ASKED}, LATERAL (
+      SELECT * FROM @.eras WHERE number >= CASE WHEN q.name = '' THEN 0 ELSE (moment - q.a) * 1000 END
+        AND (q.name = '' OR cause = ANY (string_to_array(q.name, ' '))) ORDER BY number DESC LIMIT 1
+    ) e;`,
   /** The queue `name` has a message to take. */
   queue: dueIn(
     `CASE WHEN ${isMarked("'queue ' || q.name")} THEN 0 ELSE @.next_take(q.name) END`,
