@@ -93,6 +93,71 @@ describe.skipIf(Postgres.programs() === undefined)('the writers of a map in Post
     expect(await watch(troupe, { from }).ended).toMatchObject({ code: 'COMPACTED' })
   })
 
+  test.each([
+    ['stays behind it', 'SELECT'],
+    ['passes it', `${slowWrite('later')}; COMMIT`],
+  ])('a watch learns of the loss of a change that only it has read, if the shared reader %s', async (_, afterwards) => {
+    const [troupe, sql] = [await schemas.open(), await schemas.session()]
+    const attempt = Reflect.get(Database.prototype, 'attempt')
+    const [attempts, lost] = [vi.spyOn(Database.prototype, 'attempt'), Promise.withResolvers<void>()]
+    onTestFinished(() => attempts.mockRestore())
+    let [isHeld, reads] = [false, 0]
+    attempts.mockImplementation(async function (this: Database, ...call) {
+      // The late watch has a prefix, and the shared reader has none.
+      if (!call[0].text.includes('read_changes') || `${call[1][4]}` !== '') return attempt.apply(this, call)
+      if (isHeld) await lost.promise
+      reads++
+      return attempt.apply(this, call).finally(() => reads--)
+    })
+    const first = watch(troupe)
+    await first.standing
+    const { revision: from } = await troupe.map(counts).set('a', 1)
+    await until(() => first.keys() === 'a')
+    isHeld = true
+    await until(() => reads === 0)
+    await sql(`${slowWrite('lost')}; COMMIT`)
+    const late = troupe.map(counts).watch({ prefix: 'l', from })[Symbol.asyncIterator]()
+    expect((await late.next()).value).toMatchObject({ key: 'lost' })
+    const next = late.next().catch((error: unknown) => error)
+    await sql("DELETE FROM @.changes WHERE key = 'lost'; DELETE FROM @.era_marks; SELECT @.era()")
+    await sql(afterwards)
+    lost.resolve()
+    expect(await next).toMatchObject({ code: 'COMPACTED' })
+  })
+
+  test('the calls for a busy key leave no dead locks under an old snapshot, and old locks are removed', async () => {
+    const [troupe, sql, old] = [await schemas.open(), await schemas.session(), await schemas.session()]
+    await old('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM @.about')
+    await sql(`DO $$ BEGIN FOR each IN 1 .. 500 LOOP PERFORM @.lock_keys('{counts}', '{a}'); COMMIT; END LOOP; END $$`)
+    expect(await sql("SELECT pg_relation_size('@.key_locks') / current_setting('block_size')::int")).toBe('1')
+    await old('COMMIT')
+
+    await troupe.map(counts).set('a', 1)
+    await sql("SELECT @.lock_keys('{counts}', array_agg(int4send(n))) FROM generate_series(1, 6000) n")
+    await sql('UPDATE @.key_locks SET added_at = 0')
+    await old(slowWrite('a'))
+    const same = troupe.map(counts).increment('a', 1)
+    await schemas.untilBlocked()
+    await sql("INSERT INTO @.guards VALUES ('others', '', 0, 0)")
+    await until(async () => (await sql('SELECT count(*) FROM @.key_locks')) === '1')
+    await old('COMMIT')
+    expect((await same).value).toBe(2)
+  })
+
+  test('many leases end in several statements, each of which locks its keys at once', async () => {
+    await (await schemas.open()).close()
+    const sql = await schemas.session()
+    await sql(`INSERT INTO @.holds (holder, ttl, expires_at) SELECT n, 1, 0 FROM generate_series(1, 3500) n;
+      INSERT INTO @.entries SELECT 'counts', n::text::bytea, '', n, nullif(n, 0) FROM generate_series(0, 3500) n`)
+    await sql('BEGIN; SELECT @.end_leases()')
+    expect(await sql('SELECT count(*) FROM @.entries')).toBe('2501')
+    expect(await sql("SELECT count(*)::int FROM pg_locks WHERE locktype = 'advisory'")).toBeLessThan(10)
+    await sql('COMMIT')
+    await schemas.open()
+    await until(async () => (await sql('SELECT count(*) FROM @.entries')) === '1')
+    expect(await sql('SELECT count(DISTINCT key) FROM @.changes WHERE value IS NULL')).toBe('3500')
+  })
+
   test('a watch gets each change of concurrent programs once, and transactions keep their totals', async () => {
     const programs = await Promise.all([0, 1, 2, 3].map(() => schemas.open()))
     const watches = programs.map((troupe) => watch(troupe))

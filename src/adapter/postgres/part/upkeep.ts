@@ -7,6 +7,7 @@ import { REAL_TIME } from '../../shared/time.ts'
 import type { Statement } from '../connection/database.ts'
 import { topicOf } from '../connection/notifier.ts'
 import { type Question, ROUND_MS } from '../connection/poll.ts'
+import { REMOVAL_LEASES } from '../schema/locks.ts'
 import { REMOVAL_KEYS } from '../schema/maps.ts'
 import type { PostgresParts } from './parts.ts'
 
@@ -16,10 +17,16 @@ const FORGET_MS: Millis = 60_000
 const REMOVAL_GAP_MS: Millis = 10
 const CLEAN: Statement = {
   text: `SELECT @.refuse_former(), @.compact(@.clock() - $1), @.forget_old(), @.forget_outcomes(), @.forget_caches(),
-    @.forget_guards(), (SELECT min(changed_at) FROM @.changes) < @.clock() - $1 - ${5 * ROUND_MS} AS "isBehind"`,
+    @.forget_guards(),
+    @.forget_key_locks() OR (SELECT min(changed_at) FROM @.changes) < @.clock() - $1 - ${5 * ROUND_MS} AS "isBehind"`,
   isWrite: false,
 }
-const END_LEASES: Statement = { text: 'SELECT @.end_leases()', isWrite: false }
+const END_LEASES: Statement = {
+  text: `SELECT @.end_leases(), EXISTS (
+    SELECT FROM @.holds WHERE name IS NULL AND expires_at < (SELECT @.clock()) OFFSET ${REMOVAL_LEASES}
+  ) AS "isBehind"`,
+  isWrite: false,
+}
 const UNTENDED: Statement = { text: 'SELECT @.untended() AS queue', isWrite: false, isUnlogged: true }
 const TEND_QUEUE: Statement = { text: 'SELECT WHERE @.try_tend($1)', isWrite: false }
 const TEND_TOPICS: Statement = { text: 'SELECT WHERE @.tend_topics()', isWrite: false }
@@ -44,7 +51,7 @@ export function keepUp(parts: PostgresParts, historyMs: Millis): () => Promise<u
   notifier.followOthers()
   whenDue(
     () => [{ kind: 'endedLeases' }, { kind: 'silence' }],
-    () => database.attempt(END_LEASES, [], closing).then(() => false),
+    async () => (await database.attempt<{ isBehind: boolean }>(END_LEASES, [], closing))[0]?.isBehind === true,
   )
   whenDue(
     () => [{ kind: 'oldRows', numbers: [Math.ceil(historyMs), Number(clock.now() - cleanedAt > FORGET_MS)] }],

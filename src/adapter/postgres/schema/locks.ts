@@ -6,6 +6,8 @@ import { PLANNED, PLPGSQL } from './sql.ts'
 export const CARRIED: number = 2 ** 52
 /** No term beyond a `ttl` is longer. An end that is further away shows that the clock has stepped back. */
 export const LONGEST_MS = 15_000
+/** The most leases that one statement ends. Writers of their keys wait meanwhile. */
+export const REMOVAL_LEASES = 1000
 /** The `expires_at` of a hold after a renewal of its own row. */
 export const RENEWED_END: string = `greatest(least(expires_at, @.clock() + ${LONGEST_MS}), @.clock() + ttl)`
 
@@ -80,7 +82,6 @@ CREATE OR REPLACE FUNCTION @.release(in_holder bigint, successor bytea) RETURNS 
 #variable_conflict use_column
 DECLARE
   own bytea;
-  leased text;
 BEGIN
   DELETE FROM @.holds WHERE holder = in_holder RETURNING name INTO own;
   IF NOT FOUND THEN
@@ -93,11 +94,7 @@ BEGIN
       SELECT holder FROM @.holds WHERE name = own AND token IS NULL AND value = successor ORDER BY place LIMIT 1
     );
   END IF;
-  PERFORM @.lock_keys(array_agg(map), array_agg(key)) FROM @.entries WHERE lease = in_holder HAVING count(*) > 0;
-  IF NOT FOUND THEN RETURN; END IF;
-  FOR leased IN SELECT DISTINCT map FROM @.entries WHERE lease = in_holder ORDER BY map LOOP
-    PERFORM @.clear(leased, in_holder);
-  END LOOP;
+  PERFORM @.clear_leases(ARRAY[in_holder]);
 END $$;
 
 -- Returns whether a token is that of a present holder. The holder then keeps its lock until the transaction ends.
@@ -117,15 +114,19 @@ CREATE OR REPLACE FUNCTION @.renew(holders bigint[]) RETURNS SETOF bigint LANGUA
   RETURNING holder
 $$;
 
--- Ends the leases whose owners have not renewed them.
+-- Ends some of the leases whose owners have not renewed them.
 -- A lease whose row is locked stays until a later round.
 CREATE OR REPLACE FUNCTION @.end_leases() RETURNS void ${PLANNED} AS $$
 DECLARE
   moment bigint := @.clock();
+  ended bigint[] := ARRAY(
+    SELECT holder FROM @.holds WHERE name IS NULL AND expires_at < moment LIMIT ${REMOVAL_LEASES} FOR UPDATE SKIP LOCKED
+  );
 BEGIN
-  PERFORM @.release(holder, NULL) FROM (
-    SELECT holder FROM @.holds WHERE name IS NULL AND expires_at < moment FOR UPDATE SKIP LOCKED
-  ) ended;
+  IF cardinality(ended) > 0 THEN
+    DELETE FROM @.holds WHERE holder = ANY (ended);
+    PERFORM @.clear_leases(ended);
+  END IF;
   PERFORM @.end_programs(moment);
 END $$;
 

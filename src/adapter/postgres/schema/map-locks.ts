@@ -5,12 +5,16 @@ import { PLANNED, PLPGSQL } from './sql.ts'
 
 /** Keeps the advisory locks on numbers apart from those of other schemas, and of the application. */
 const MASK = "hashtextextended('@.numbers', 0)"
+/** A row of `key_locks` stays so long. Under an old snapshot, a busy key leaves one dead row in this time. */
+const KEPT_MS = 30_000
+const REMOVAL_ROWS = 5000
 
 /** A statement locks its fence, its maps and its keys, in this order, before it reads a key or the clock. */
 export const MAP_LOCKS: string = `
--- No row outlives its statement. But until that has committed, the index lets no other one insert the same hash.
+-- A writer inserts the row of a key's hash, or locks the row that is there, which leaves no new version of it.
 -- Advisory locks would fill the server's table of locks, which the application needs too.
-CREATE UNLOGGED TABLE @.key_locks (hash bigint PRIMARY KEY) WITH (vacuum_truncate = false);
+CREATE UNLOGGED TABLE @.key_locks (hash bigint PRIMARY KEY, added_at bigint NOT NULL) WITH (vacuum_truncate = false);
+CREATE INDEX key_locks_age ON @.key_locks (added_at);
 
 -- Locks a new number, which is below all revisions that the transaction will draw. Only readers wait for this lock.
 CREATE OR REPLACE FUNCTION @.announce() RETURNS void ${PLPGSQL} AS $$
@@ -30,8 +34,6 @@ END $$;
 
 -- Locks keys, in their whole or their stored form. One map may stand for all keys.
 CREATE OR REPLACE FUNCTION @.lock_keys(maps text[], keys bytea[]) RETURNS void ${PLANNED} AS $$
-DECLARE
-  places tid[];
 BEGIN
   IF (SELECT a.least FROM @.about a) < ${SHARING_VERSION} THEN
     PERFORM @.era(), @.lock_maps(maps);
@@ -39,13 +41,21 @@ BEGIN
   END IF;
   PERFORM pg_advisory_xact_lock_shared(hashtext('@.entries'), hashtext(map))
   FROM (SELECT DISTINCT map FROM unnest(maps) map ORDER BY map) sorted;
-  WITH locked AS (
-    INSERT INTO @.key_locks SELECT DISTINCT hashtextextended(encode(@.short(key), 'hex'), hashtext(coalesce(map, maps[1])))
-    FROM unnest(maps, keys) g(map, key) ORDER BY 1 RETURNING ctid
-  )
-  SELECT array_agg(ctid) INTO places FROM locked;
-  DELETE FROM @.key_locks WHERE ctid = ANY (places);
+  INSERT INTO @.key_locks
+  SELECT DISTINCT hashtextextended(encode(@.short(key), 'hex'), hashtext(coalesce(map, maps[1]))), (SELECT @.clock())
+  FROM unnest(maps, keys) g(map, key) ORDER BY 1 ON CONFLICT (hash) DO UPDATE SET added_at = 0 WHERE false;
   PERFORM @.announce();
+END $$;
+
+-- Deletes old rows that nobody has locked. Returns whether more may be left. Writers of these keys wait for the commit,
+-- so the caller must wait for no lock after this.
+CREATE OR REPLACE FUNCTION @.forget_key_locks() RETURNS boolean ${PLANNED} AS $$
+DECLARE
+  before bigint := @.clock() - ${KEPT_MS};
+  places tid[] := ARRAY(SELECT ctid FROM @.key_locks WHERE added_at < before LIMIT ${REMOVAL_ROWS} FOR UPDATE SKIP LOCKED);
+BEGIN
+  DELETE FROM @.key_locks WHERE ctid = ANY (places);
+  RETURN cardinality(places) = ${REMOVAL_ROWS};
 END $$;
 
 -- Draws consecutive revisions, and returns the first. Messages and locks may get some of these numbers too.

@@ -233,26 +233,42 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Deletes all keys of a map, or only those of a lease, whose locks the caller holds. Returns their number.
--- Does not count the keys that had expired.
+-- Deletes the keys of leases that have ended.
+CREATE OR REPLACE FUNCTION @.clear_leases(leases bigint[]) RETURNS void ${PLANNED} AS $$
+DECLARE
+  moment bigint;
+  first bigint;
+BEGIN
+  PERFORM @.lock_keys(array_agg(map), array_agg(key)) FROM @.entries WHERE lease = ANY (leases) HAVING count(*) > 0;
+  IF NOT FOUND THEN RETURN; END IF;
+  moment := @.clock();
+  first := @.draw((SELECT count(*)::int FROM @.entries WHERE lease = ANY (leases)));
+  WITH deleted AS (DELETE FROM @.entries WHERE lease = ANY (leases) RETURNING map, coalesce(long_key, key) AS key, expires_at)
+  INSERT INTO @.changes SELECT map, first + row_number() OVER () - 1, key, NULL, moment, coalesce(expires_at <= moment, false)
+  FROM deleted;
+END $$;
+
+-- Deletes all keys of a map. Returns their number, without the keys that had expired.
 CREATE OR REPLACE FUNCTION @.clear(in_map text, in_lease bigint) RETURNS bigint ${PLPGSQL} AS $$
 DECLARE
   moment bigint;
   gone bigint;
-  first bigint;
 BEGIN
-  IF in_lease IS NULL THEN PERFORM @.lock_map(in_map);
-  ELSE first := @.draw((SELECT count(*)::int FROM @.entries WHERE lease = in_lease)); END IF;
+  -- Only a 'release' that began before an upgrade gives a lease.
+  IF in_lease IS NOT NULL THEN
+    PERFORM @.clear_leases(ARRAY[in_lease]);
+    RETURN NULL;
+  END IF;
+  PERFORM @.lock_map(in_map);
   moment := @.clock();
   WITH deleted AS (
-    DELETE FROM @.entries WHERE map = in_map AND (in_lease IS NULL OR lease = in_lease)
+    DELETE FROM @.entries WHERE map = in_map
     RETURNING coalesce(long_key, key) AS key, coalesce(expires_at <= moment, false) AS is_expired
   ), noted AS (
-    INSERT INTO @.changes SELECT in_map, coalesce(first + row_number() OVER () - 1, nextval('@.numbers')), key, NULL, moment,
-      is_expired FROM deleted
+    INSERT INTO @.changes SELECT in_map, nextval('@.numbers'), key, NULL, moment, is_expired FROM deleted
   )
   SELECT count(*) INTO gone FROM deleted WHERE NOT is_expired;
-  IF in_lease IS NULL THEN DELETE FROM @.guards WHERE map = in_map; END IF;
+  DELETE FROM @.guards WHERE map = in_map;
   RETURN gone;
 END $$;
 
