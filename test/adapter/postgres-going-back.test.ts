@@ -107,7 +107,7 @@ describe.skipIf(Postgres.programs() === undefined)('a PostgreSQL that goes back 
     const warnings = (text: string) => warned.mock.calls.filter(([words]) => String(words).includes(text)).length
     await start({ entities: [] })
     await expect.poll(() => warnings(news)).toBe(1)
-    await era('TRUNCATE troupe.era_marks')
+    await era('DELETE FROM troupe.era_marks')
     const { stdout } = await run(['doctor', '--engine', server.address])
     expect(stdout.replaceAll(/\s+/g, ' ')).toContain(news)
   })
