@@ -1,6 +1,6 @@
 /** More programs than shards share a definition on PostgreSQL (decision 157). */
 
-import { afterAll, describe, expect, test } from 'vitest'
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { hashText } from '../../src/base/binary/hash.ts'
 import { placedShards } from '../../src/contract/convention/placed-shards.ts'
 import { defineEntity, defineWorkflow } from '../../src/entry/index.ts'
@@ -25,7 +25,7 @@ describe.skipIf(Postgres.programs() === undefined)('many programs on PostgreSQL 
   }
   const owners = async (): Promise<string> =>
     schemas.server.run(`SELECT count(*) FILTER (WHERE total = 1 AND name NOT LIKE '%#%/%'), count(*) FILTER (WHERE total = 4)
-      FROM ${schemas.name}.holds WHERE token IS NOT NULL AND name LIKE 'entity/%'`)
+      FROM ${schemas.name}.holds WHERE token IS NOT NULL AND expires_at > ${schemas.name}.clock() AND name LIKE 'entity/%'`)
 
   test('more programs than shards run entities, and no call is lost or doubled while shards divide and join', async () => {
     const counterOf = (program: number) =>
@@ -79,5 +79,74 @@ describe.skipIf(Postgres.programs() === undefined)('many programs on PostgreSQL 
     const running = () => Array.fromAsync(programs[0]?.workflows.list({ state: ['running'] }) ?? [])
     await until(async () => (await running()).length === 0, PATIENT.timeout)
     expect(await Promise.all(ids.map((id) => runs.run(id).result(PATIENT)))).toEqual(ids)
+  })
+
+  test('long steps and handlers delay no others while shards divide and join, and each runs once', async () => {
+    const gates = new Map(IDS.slice(0, 16).map((id) => [id, Promise.withResolvers<void>()]))
+    const begun: string[] = []
+    const work = async (id: string): Promise<string> => {
+      if (gates.has(id)) begun.push(id)
+      await gates.get(id)?.promise
+      return id
+    }
+    const flow = defineWorkflow('flow', (run, id: string) => run.step('work', () => work(id)))
+    const worker = defineEntity('worker', {
+      state: () => ({ n: 0 }),
+      handlers: { work: (_, id: string) => work(id), add: (self) => ++self.state.n },
+    })
+    const start = () => open({ workflows: [flow], entities: [worker] })
+    const first = await start()
+    onTestFinished(() => {
+      for (const gate of gates.values()) gate.resolve()
+    })
+    const run = async (id: string) => (await first.workflow(flow).start(id, { id, ...PATIENT })).result(PATIENT)
+    const entity = (id: string) => first.entity(worker, id).with(PATIENT)
+    const both = (id: string) => Promise.all([run(id), entity(id).work(id)])
+    const long = new Map(Array.from(gates.keys(), (id) => [id, both(id)]))
+    await until(() => begun.length === 2 * gates.size, PATIENT.timeout)
+    /** Other work ends, and so does long work whose neighbours go on. */
+    const goesOn = async (others: string[], ending: string[]): Promise<void> => {
+      await Promise.all(others.map(both))
+      for (const id of ending) gates.get(id)?.resolve()
+      for (const id of ending) expect([await long.get(id), await entity(id).add()]).toEqual([[id, id], 1])
+    }
+    const lists = `SELECT count(*) FROM ${schemas.name}.entries WHERE map LIKE 'troupe/stragglers/%'`
+    const others = [await start()]
+    // One shard has stragglers of an earlier move when it divides.
+    await until(async () => (await schemas.server.run(lists)) !== '0', PATIENT.timeout)
+    others.push(await start())
+    await until(async () => (await owners()).endsWith('|16'), PATIENT.timeout)
+    await goesOn(IDS.slice(20, 40), IDS.slice(0, 4))
+    await Promise.all(others.map((troupe) => troupe.close()))
+    await until(async () => (await owners()).endsWith('|0'), PATIENT.timeout)
+    await goesOn(IDS.slice(40, 60), IDS.slice(4, 8))
+    await goesOn([], IDS.slice(8, 16))
+    expect(begun).toHaveLength(2 * gates.size)
+    await until(async () => (await schemas.server.run(lists)) === '0', PATIENT.timeout)
+  })
+
+  test('a part commits only with a permit of its shard, which cannot end during the commit', async () => {
+    const driver = schemas.driver()
+    await schemas.open({}, driver)
+    const sql = await schemas.session()
+    const value = Uint8Array.of(1, 1)
+    const options = { permits: 1, of: 1, lockDelay: 0, wait: false, value, ttl: 600_000, ...PATIENT }
+    const whole = 'entity/counter@counter#7'
+    const fence = await driver.locks.acquire(`${whole}/1`, options)
+    const permit = await driver.locks.acquire(whole, { ...options, of: 4 })
+    const place = { map: 'm', key: 'a' }
+    const commit = () => driver.transactions.commit(place, [{ type: 'set', ...place, value }], { fence, ...PATIENT })
+    await sql('BEGIN')
+    await sql("SELECT @.lock_keys('{m}', '{a}')")
+    const committed = commit()
+    await schemas.untilBlocked()
+    const ending = `SELECT count(*) FROM (SELECT FROM @.holds WHERE token = ${permit.token} FOR UPDATE SKIP LOCKED) free`
+    const mayEnd = await sql(ending)
+    await sql('COMMIT')
+    await committed
+    expect(mayEnd).toBe('0')
+    await permit.release({})
+    await driver.locks.acquire(whole, options)
+    await expect(commit()).rejects.toMatchObject({ code: 'FENCED' })
   })
 })

@@ -17,6 +17,9 @@ export const IS_GRANTED = '(h.name IS NULL OR h.token IS NOT NULL)'
 /** The condition that a lock is that of a shard of entities or runs, with or without a namespace. */
 export const isShard = (name: string): string => `(${name} LIKE 'entity/%@%#%' OR ${name} LIKE '~%~entity/%@%#%')`
 
+/** The condition that such a lock is that of a part of a shard (decision 157). Its name has two more bytes. */
+const isPart = (name: string): string => `(${isShard(name)} AND encode(${name}, 'escape') ~ '#[0-9]+/[1-4]$')`
+
 /** The conditions that find the holders of a lock, and its line, by the index `holds_line`. */
 const holdersOf = (name: string): string => `@.short(name) = @.short(${name}) AND (token IS NULL)::int = 0`
 const lineOf = (name: string): string => `@.short(name) = @.short(${name}) AND (token IS NULL)::int = 1`
@@ -99,10 +102,18 @@ END $$;
 
 -- Returns whether a token is that of a present holder. The holder then keeps its lock until the transaction ends.
 -- The owner of a shard of entities from before the floor may remember states that the database has lost.
+-- The owner of a part also needs and keeps a permit of the whole shard, whose next owner waits only for the permits.
 CREATE OR REPLACE FUNCTION @.is_held(in_name bytea, in_token bigint) RETURNS boolean ${PLANNED} AS $$
+DECLARE
+  own record;
+  whole bytea;
 BEGIN
-  PERFORM FROM @.holds WHERE ${holdersOf('in_name')} AND token = in_token AND expires_at > @.clock()
+  SELECT value, total INTO own FROM @.holds WHERE ${holdersOf('in_name')} AND token = in_token AND expires_at > @.clock()
     AND (NOT ${isShard('in_name')} OR in_token > (SELECT @.era())) FOR KEY SHARE;
+  IF NOT FOUND OR own.total > 1 OR NOT ${isPart('in_name')} THEN RETURN FOUND; END IF;
+  whole := substr(in_name, 1, length(in_name) - 2);
+  PERFORM FROM @.holds WHERE ${holdersOf('whole')} AND total > 1 AND value = own.value AND token > in_token
+    AND expires_at > @.clock() ORDER BY token LIMIT 1 FOR KEY SHARE;
   RETURN FOUND;
 END $$;
 

@@ -202,7 +202,7 @@ export class Ownership implements OwnerEvents {
   /** Handles the news that a program runs the shard from now on. */
   moved(shard: number, to: string): void {
     this.reviewDivision()
-    for (const parted of this.#parted) if (parted.number === shard) parted.repeatFreed()
+    for (const parted of this.#parted) if (this.#withRivals(parted.number).includes(shard)) parted.repeatFreed()
     if (this.#taken.delete(shard) && to !== this.#network.id) this.#update()
     const recipient = this.#recipients.get(shard)
     if (recipient === undefined) return
@@ -218,6 +218,11 @@ export class Ownership implements OwnerEvents {
       until: this.#parts.clock.now() + pauseLength(REFUSAL, earlier),
       failures: earlier + 1,
     })
+  }
+
+  /** The shards and parts whose owners may wait for the stragglers of this one. */
+  #withRivals(shard: number): readonly number[] {
+    return [shard, ...this.#division.rivalsOf(shard)]
   }
 
   /** Takes a shard that another program has asked this one to run. */
@@ -339,10 +344,10 @@ export class Ownership implements OwnerEvents {
     return shard >= this.#division.wholes === this.#isDivided
   }
 
-  /** Gives up a shard for its parts, or a part for its shard. It leaves no stragglers, for which all those would wait. */
+  /** Gives up a shard for its parts, or a part for its shard. This program may be the next owner itself. */
   async #retire(shard: number, owned: OwnedShard): Promise<void> {
     while (!this.#isPlanned(shard) && owned.isHeld && !this.#isEnding && !this.#parts.closed.aborted) {
-      await this.#leave(shard, owned, '', true)
+      await (owned.mayPart ? owned.part('') : this.#leave(shard, owned, '', true))
       await pause(this.#parts, LEAVE_MS)
     }
   }
@@ -402,7 +407,9 @@ export class Ownership implements OwnerEvents {
       stragglers,
       isEnding: () => this.#isEnding,
       tellKept: (id: string, isKept: boolean) => this.#network.keeps(this.#definition.name, id, isKept),
-      tellFreed: (group: Group) => this.#network.frees(this.#definition.name, shard, ...group),
+      tellFreed: (group: Group) => {
+        for (const each of this.#withRivals(shard)) this.#network.frees(this.#definition.name, each, ...group)
+      },
     }
     const owned: OwnedShard = new OwnedShard(ports, hold)
     this.ownedShards[shard] = owned
@@ -425,10 +432,12 @@ export class Ownership implements OwnerEvents {
   async #acquire(shard: number, signal: AbortSignal): Promise<Acquired> {
     const [parts, division] = [this.#parts, this.#division]
     const options = { permits: 1, of: 1, lockDelay: 0, wait: true, value: parts.codec.encode(this.#network.id) }
+    const isPart = shard >= division.wholes
+    const covers = isPart ? (id: string) => division.covers(shard, id) : undefined
     for (let round = 0; ; round++) {
       signal.throwIfAborted()
       const placeOf = (each: number) => ({ definition: this.#definition, key: division.keyOf(each), ttl: this.#ttl })
-      const [place, rivals] = [placeOf(shard), division.rivalsOf(shard).map(placeOf)]
+      const [place, whole] = [placeOf(shard), placeOf(shard % division.wholes)]
       const lasting = {
         ...options,
         ttl: this.#ttl,
@@ -440,21 +449,16 @@ export class Ownership implements OwnerEvents {
       try {
         hold = await parts.driver.locks.acquire(lockOf(place), lasting)
         let { token } = hold
-        if (shard >= division.wholes) {
-          const whole = lockOf(placeOf(shard % division.wholes))
-          const ask = () => parts.driver.locks.acquire(whole, { ...lasting, of: PARTS, wait: false })
+        if (isPart) {
+          const ask = () => parts.driver.locks.acquire(lockOf(whole), { ...lasting, of: PARTS, wait: false })
           const permit = await retry(parts, { ...SHORT_PAUSES, isTransient: isRivalled }, signal, ask)
           hold = withPermit(hold, permit)
           // A later owner of the part may have an earlier permit.
           hold.lost.throwIfAborted()
           token = permit.token
         }
-        const fence = hold
-        const stragglers = new Stragglers(parts, place, fence)
-        await Promise.all([
-          stragglers.read(signal),
-          ...rivals.map((each) => new Stragglers(parts, each, fence).outlast(signal)),
-        ])
+        const stragglers = new Stragglers(parts, whole, hold, covers)
+        await stragglers.read(signal)
         return { hold, stragglers, token }
       } catch (error) {
         hold?.release({}).catch(() => {})

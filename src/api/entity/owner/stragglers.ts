@@ -1,15 +1,18 @@
 /**
  * A straggler is a busy entity or run that stays with its program, while the rest of its shard moves on. It has another
  * lock than the shard. A list in the shard tells each later owner for which locks it must wait. See decision 100.
+ * The parts of a shard share its list and these locks, so stragglers stay known while it divides or joins.
  */
 
 import { hashText } from '../../../base/binary/hash.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { retry, SHORT_PAUSES } from '../../../call/retry.ts'
-import type { AcquireOptions, Fence, Hold, TransactionEffect } from '../../../contract/contract.ts'
+import type { AcquireOptions, CallOptions, Fence, Hold, Revision } from '../../../contract/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { PAUSE_LIMIT_MS } from '../peer/network.ts'
 import type { EntityShard } from '../run/instance.ts'
+import { PARTS } from './division.ts'
 
 /** The most stragglers of a shard if each has its own lock. With more, the shard waits until enough of them are idle. */
 const MOST_LOCKS = 256
@@ -37,7 +40,7 @@ function placementOf({ map }: EntityDefinition): string {
   return map.slice(map.indexOf('@') + 1)
 }
 
-/** The stragglers of one shard, as the holder of its lock sees them. */
+/** The stragglers of one shard or part, as the holder of its lock sees them. */
 export class Stragglers {
   /** The entities that earlier owners of the shard may still run, each with the label of its lock. */
   readonly awaited: Map<string, string> = new Map()
@@ -45,34 +48,33 @@ export class Stragglers {
   readonly #place: ShardPlace
   readonly #list: { readonly map: string; readonly key: string }
   readonly #fence: Fence
+  readonly #covers: ((id: string) => boolean) | undefined
   /** The removal of the list, which a new list must not overtake. */
   #clearing: Promise<unknown> | undefined
   #follower: { readonly signal: AbortSignal; readonly arrived: (id: string) => void } | undefined
 
-  constructor(parts: EntityShard['parts'], place: ShardPlace, { name, token }: Fence) {
+  /**
+   * @param place that of the whole shard
+   * @param covers tells the entities of a part from the others of its shard; undefined for a whole shard
+   */
+  constructor(
+    parts: EntityShard['parts'],
+    place: ShardPlace,
+    { name, token }: Fence,
+    covers?: (id: string) => boolean,
+  ) {
     const { definition, key } = place
     this.#parts = parts
     this.#place = place
     this.#list = { map: `troupe/stragglers/${hashText(definition.name)}@${placementOf(definition)}`, key }
     this.#fence = { name, token }
+    this.#covers = covers
   }
 
   /** Reads the list. Call this before any entity of the shard runs. */
   async read(signal: AbortSignal): Promise<void> {
-    const { driver, untraced = driver, codec } = this.#parts
-    const { value } = await untraced.maps.get(this.#list.map, this.#list.key, { signal })
-    if (value === undefined) return
-    for (const [label, ids] of codec.decode(value) as readonly Group[])
-      for (const id of ids) this.awaited.set(id, label)
-  }
-
-  /** Waits until all stragglers are free, and removes the list. */
-  async outlast(signal: AbortSignal): Promise<void> {
-    await this.read(signal)
-    if (this.awaited.size === 0) return
-    await Promise.all(Array.from(this.#groups, ([label]) => this.#passLock(label, signal)))
-    signal.throwIfAborted()
-    await this.#commit({ type: 'delete', ...this.#list })
+    for (const [label, ids] of (await this.#load({ signal })).groups)
+      for (const id of ids) if (this.#covers?.(id) !== false) this.awaited.set(id, label)
   }
 
   /** Calls `arrived` for each straggler once it is free, and removes the list after the last one. */
@@ -87,14 +89,15 @@ export class Stragglers {
       if (this.#follower?.signal.aborted !== false || this.awaited.get(id) !== label) continue
       this.awaited.delete(id)
       // A list that stays only makes the next owner ask for locks that are free.
-      if (this.awaited.size === 0) this.#clearing = this.#commit({ type: 'delete', ...this.#list }).catch(() => {})
+      if (this.awaited.size === 0) this.#clearing = this.#store([]).catch(() => {})
       this.#follower.arrived(id)
     }
   }
 
   hasRoomFor(ids: readonly string[], sharesLock: boolean): boolean {
     const all = [...this.awaited.keys(), ...ids]
-    return sharesLock ? TEXT.encode(all.join()).length <= MOST_BYTES : all.length <= MOST_LOCKS
+    const room = this.#covers === undefined ? MOST_BYTES : MOST_BYTES / PARTS
+    return sharesLock ? TEXT.encode(all.join()).length <= room : all.length <= MOST_LOCKS
   }
 
   /** Adds stragglers, and returns the lock of each; undefined if that has failed. End `follow` first. */
@@ -107,7 +110,7 @@ export class Stragglers {
     await Promise.allSettled([...acquired, this.#clearing])
     try {
       await Promise.all(acquired)
-      await this.#commit({ type: 'set', ...this.#list, value: this.#parts.codec.encode([...this.#groups, ...groups]) })
+      await this.#store([...this.#groups, ...groups])
       return holds
     } catch {
       for (const hold of new Set(holds.values())) hold.release({}).catch(() => {})
@@ -135,7 +138,29 @@ export class Stragglers {
     return driver.locks.acquire(lockOf(this.#place, label), { ...mutex, ttl: this.#place.ttl, ...options })
   }
 
-  #commit(effect: TransactionEffect): Promise<unknown> {
-    return this.#parts.driver.transactions.commit(this.#list, [effect], { fence: this.#fence })
+  async #load(options: CallOptions): Promise<{ readonly groups: readonly Group[]; readonly revision: Revision }> {
+    const { driver, untraced = driver, codec } = this.#parts
+    const stored = await untraced.maps.get(this.#list.map, this.#list.key, options)
+    if (stored.value === undefined) return { groups: [], revision: 0n }
+    return { groups: codec.decode(stored.value) as readonly Group[], revision: stored.revision }
+  }
+
+  /** Replaces the stragglers of this shard or part in the list. The owners of other parts may change it meanwhile. */
+  #store(own: readonly Group[]): Promise<unknown> {
+    const covers = this.#covers
+    if (covers === undefined) return this.#commit(own)
+    const policy = { ...SHORT_PAUSES, isTransient: (error: unknown) => isTroupeError(error, 'CONFLICT') }
+    return retry(this.#parts, policy, undefined, async () => {
+      const { groups, revision } = await this.#load({})
+      const others = groups.map(([label, ids]): Group => [label, ids.filter((id) => !covers(id))])
+      return this.#commit([...others.filter(([, ids]) => ids.length > 0), ...own], { ifRevision: revision })
+    })
+  }
+
+  #commit(groups: readonly Group[], condition?: { readonly ifRevision: Revision }): Promise<unknown> {
+    const { driver, codec } = this.#parts
+    const change =
+      groups.length === 0 ? { type: 'delete' as const } : { type: 'set' as const, value: codec.encode(groups) }
+    return driver.transactions.commit(this.#list, [{ ...change, ...this.#list, ...condition }], { fence: this.#fence })
   }
 }
