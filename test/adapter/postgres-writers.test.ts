@@ -104,7 +104,7 @@ describe.skipIf(Postgres.programs() === undefined)('the writers of a map in Post
     let [isHeld, reads] = [false, 0]
     attempts.mockImplementation(async function (this: Database, ...call) {
       // The late watch has a prefix, and the shared reader has none.
-      if (!call[0].text.includes('read_changes') || `${call[1][4]}` !== '') return attempt.apply(this, call)
+      if (!call[0].text.includes('read_changes') || String(call[1][4]) !== '') return attempt.apply(this, call)
       if (isHeld) await lost.promise
       reads++
       return attempt.apply(this, call).finally(() => reads--)
