@@ -10,6 +10,7 @@ import { brotliCompressSync, constants } from 'node:zlib'
 import { build } from 'rolldown'
 import { isolatedDeclarationSync } from 'rolldown/experimental'
 import { parseAst } from 'rolldown/parseAst'
+import { bareSql } from './bundle/bare-sql.mjs'
 import { chunkNames } from './bundle/chunks.mjs'
 import { kafkaClient } from './bundle/kafka-client.mjs'
 import { nativeCipher } from './bundle/native-cipher.mjs'
@@ -179,7 +180,7 @@ function writeModules(entries, plugins, output) {
     ...INPUT,
     input: Object.fromEntries(Object.entries(entries).map(([name, source]) => [name, `src/${source}.ts`])),
     external: Object.keys(peerDependenciesMeta),
-    plugins: [plainMsgpackr, kafkaClient, nativeCipher, forBundlers, ...plugins],
+    plugins: [plainMsgpackr, kafkaClient, nativeCipher, bareSql, forBundlers, ...plugins],
     preserveEntrySignatures: 'allow-extension',
     output: {
       ...output,
@@ -228,7 +229,7 @@ async function writeEngineSource() {
     output: { format: 'cjs', comments: false, minify: true, codeSplitting: false },
   })
   // The highest quality would take twice as long, and save 2 %.
-  const packed = brotliCompressSync(output[0].code, { params: { [constants.BROTLI_PARAM_QUALITY]: 10 } })
+  const packed = brotliCompressSync(output[0].code, { params: { [constants.BROTLI_PARAM_QUALITY]: 11 } })
   const comment = '// The code of platform/engine-thread.js with its imports, compressed with Brotli, in Base64.'
   write(`bundle/${ENGINE_SOURCE}.cjs`, `${comment}\nexports.ENGINE_SOURCE = '${packed.toString('base64')}'\n`)
 }
@@ -252,7 +253,7 @@ function writeTypes() {
         modules.add(imported)
         return `./${flat(imported)}.${isDual(imported) ? extension : 'cjs'}`
       })
-    write(`bundle/types/${flat(module)}.d.cts`, linked('cjs'))
+    write(`bundle/types/${flat(module)}.d.cts`, linked('cjs').replace(/^\t+\*/gm, '*'))
     if (isDual(module)) write(`bundle/types/${flat(module)}.d.ts`, linked('js'))
   }
 }

@@ -22,6 +22,7 @@ const BUNDLE_SETTINGS = [
   'package-lock.json',
   'tsconfig.json',
   'scripts/bundle.mjs',
+  'scripts/bundle/bare-sql.mjs',
   'scripts/bundle/chunks.mjs',
   'scripts/bundle/kafka-client.mjs',
   'scripts/bundle/loaded.cjs',
