@@ -8,10 +8,9 @@ import { dirname, join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { brotliCompressSync, constants } from 'node:zlib'
 import { build } from 'rolldown'
-import { isolatedDeclarationSync } from 'rolldown/experimental'
 import { parseAst } from 'rolldown/parseAst'
-import { bareSql } from './bundle/bare-sql.mjs'
 import { chunkNames } from './bundle/chunks.mjs'
+import { declarationsOf } from './bundle/declarations.mjs'
 import { kafkaClient } from './bundle/kafka-client.mjs'
 import { nativeCipher } from './bundle/native-cipher.mjs'
 import { onDemand } from './bundle/on-demand.mjs'
@@ -180,7 +179,7 @@ function writeModules(entries, plugins, output) {
     ...INPUT,
     input: Object.fromEntries(Object.entries(entries).map(([name, source]) => [name, `src/${source}.ts`])),
     external: Object.keys(peerDependenciesMeta),
-    plugins: [plainMsgpackr, kafkaClient, nativeCipher, bareSql, forBundlers, ...plugins],
+    plugins: [plainMsgpackr, kafkaClient, nativeCipher, forBundlers, ...plugins],
     preserveEntrySignatures: 'allow-extension',
     output: {
       ...output,
@@ -240,21 +239,17 @@ async function writeEngineSource() {
  * other types for `import`, or none for `require`.
  */
 function writeTypes() {
-  const flat = (/** @type {string} */ module) => module.replace(/^entry\//, '').replaceAll('/', '_')
-  const isDual = (/** @type {string} */ module) => /^(entry|integration)\//.test(module)
-  const modules = new Set(libraries.map((name) => `entry/${name}`))
-  for (const module of modules) {
-    const file = `src/${module}.ts`
-    const { code, errors } = isolatedDeclarationSync(file, read(file), { stripInternal: true })
-    if (errors.length > 0) throw new Error(`${file}: ${errors.map(({ message }) => message).join('\n')}`)
+  const flat = (/** @type {string} */ path) => path.replace(/^entry\/|\.ts$/g, '').replaceAll('/', '_')
+  const isDual = (/** @type {string} */ path) => /^(entry|integration)\//.test(path)
+  const entries = libraries.map((name) => `entry/${name}.ts`)
+  for (const [path, code] of declarationsOf(join(root, 'src'), entries)) {
     const linked = (/** @type {'js' | 'cjs'} */ extension) =>
-      code.replace(/(?<=["'])(\.\.?\/[\w./-]+)\.ts(?=["'])/g, (_, path) => {
-        const imported = posix.join(posix.dirname(module), path)
-        modules.add(imported)
+      code.replace(/(?<=["'])\.\.?\/[\w./-]+\.ts(?=["'])/g, (relative) => {
+        const imported = posix.join(posix.dirname(path), relative)
         return `./${flat(imported)}.${isDual(imported) ? extension : 'cjs'}`
       })
-    write(`bundle/types/${flat(module)}.d.cts`, linked('cjs').replace(/^\t+\*/gm, '*'))
-    if (isDual(module)) write(`bundle/types/${flat(module)}.d.ts`, linked('js'))
+    write(`bundle/types/${flat(path)}.d.cts`, linked('cjs'))
+    if (isDual(path)) write(`bundle/types/${flat(path)}.d.ts`, linked('js'))
   }
 }
 
