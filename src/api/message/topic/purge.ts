@@ -1,8 +1,8 @@
 /** Deletes single records of a topic. The application finds them, because only it can decode values. */
 
-import { TroupeError } from '../../../base/error.ts'
+import { type Outcome, TroupeError } from '../../../base/error.ts'
 import { inSteps } from '../../../call/steps.ts'
-import type { CallOptions, NamedTopic, ReadRecord } from '../../../contract/contract.ts'
+import type { CallOptions, MigrationMark, NamedTopic, ReadRecord } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { recordsOf } from './stretch.ts'
 
@@ -36,4 +36,32 @@ export function purgeRecords(driver: CompleteDriver, purge: Purge, options: Call
     }
     return count
   })
+}
+
+/** The part of a mark's note that says whether a migration has begun, and has neither switched nor been cancelled. */
+export interface CopyNote {
+  readonly isCopying?: boolean | undefined
+}
+
+/**
+ * Refuses a purge whose records could survive in the copy of a migration. A move of the whole engine counts the records,
+ * and so notices a purge itself, unless the topic is compacted.
+ */
+export async function purgeUncopied(driver: CompleteDriver, purge: Purge, options: CallOptions): Promise<number> {
+  const { name, rules } = purge.topic
+  const marks = async (): Promise<MigrationMark[]> =>
+    [...((await driver.migration?.marks(options)) ?? [])]
+      .filter(([subject]) => (subject === 'engine' ? rules.compact : subject.startsWith('topic ')))
+      .map(([, mark]) => mark)
+  const conflict = (outcome: Outcome): TroupeError => {
+    const remedy = 'purge again when `troupe migrate` has switched, or cancel it with `--cancel`'
+    const fact = `a migration may keep a copy of the records of the topic '${name}'`
+    return new TroupeError('CONFLICT', `${fact}: ${remedy}`, { outcome })
+  }
+  const stepsOf = (all: readonly MigrationMark[]): number => all.reduce((sum, { step }) => sum + step, 0)
+  const before = await marks()
+  if (before.some(({ note }) => (JSON.parse(note) as CopyNote).isCopying)) throw conflict('failed')
+  const count = await purgeRecords(driver, purge, options)
+  if (stepsOf(await marks()) !== stepsOf(before)) throw conflict('unknown')
+  return count
 }

@@ -58,7 +58,7 @@ import {
 import { commitThroughOutages } from './batch-commit.ts'
 import { GroupLoop } from './group-loop.ts'
 import { endingAtLoss } from './lost-records.ts'
-import { purgeRecords } from './purge.ts'
+import { purgeUncopied } from './purge.ts'
 import { RecordReader } from './record-reader.ts'
 import type { StoppedPartitions } from './stopped-partitions.ts'
 import { openTable } from './table-view.ts'
@@ -266,7 +266,7 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     // The stored number of partitions counts. With another one, the call would search the wrong partition.
     const topic = (await driver.topicAdmin.topics(options)).find(({ name }) => name === this.name) ?? this.#topic
     const partition = partitionOf(key, topic.rules.partitions)
-    return purgeRecords(driver, { topic, partition, isMeant: (record) => record.key === key }, options)
+    return purgeUncopied(driver, { topic, partition, isMeant: (record) => record.key === key }, options)
   }
 
   async delete(given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {

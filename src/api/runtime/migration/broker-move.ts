@@ -141,7 +141,7 @@ export class BrokerMove {
       return { pauseMs: undefined, comparisons: [], ...this.#marks.note.sums }
     }
     await this.#marks.reopen()
-    await this.#marks.set('open', { partner: target.label, other: target.label })
+    await this.#marks.set('open', { partner: target.label, other: target.label, isCopying: true })
     const topics = this.#chosen.topics.map((topic) => new BrokerTopic(this.#ports, topic))
     try {
       // The second round has the records that were read during the first.
@@ -181,7 +181,7 @@ export class BrokerMove {
     const sent = this.#chosen.queues.length > 0 && { messages }
     // A note has no room for each topic.
     const kept = comparisons.length > 1 ? [totalOf('records', comparisons)] : comparisons
-    await this.#marks.set('moved', { sums: { comparisons: kept, ...sent } })
+    await this.#marks.set('moved', { sums: { comparisons: kept, ...sent }, isCopying: undefined })
     const repeats = comparisons.reduce((sum, each) => sum + each.repeats, 0)
     return { pauseMs: clock.now() - began, comparisons, repeats, ...sent }
   }

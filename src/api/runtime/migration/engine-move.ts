@@ -186,7 +186,7 @@ export class EngineMove {
     const movedTo = wasOpen ? undefined : state === 'moved' ? other : this.#target.note.movedTo
     const isUnchecked = wasOpen || this.#target.note.isUnchecked
     // An interrupted run may have left the source frozen.
-    await this.#source.reopen({ partner: this.#target.note.self })
+    await this.#source.reopen({ partner: this.#target.note.self, isCopying: true })
     if ((await SharedMigrationMark.read(target, ['engine'], this.#ports)).note.self === this.#source.note.self)
       throw sameEngine(this.#ports)
     await this.#target.set('filling', {
@@ -263,7 +263,7 @@ export class EngineMove {
       const unequal = comparisons.find((comparison) => !isEqual(comparison))
       if (unequal !== undefined) throw differs(`the digest of the ${unequal.what}`, this.#ports)
       await this.#copyLocks()
-      await this.#source.set('moved', { sums: { comparisons, keys: keys.sum } })
+      await this.#source.set('moved', { sums: { comparisons, keys: keys.sum }, isCopying: undefined })
       await this.#openTarget()
       return clock.now() - began
     } catch (error) {

@@ -6,6 +6,7 @@ import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, MarkSubject, MigrationMark } from '../../../contract/contract.ts'
+import type { CopyNote } from '../../message/topic/purge.ts'
 import type { Comparison, Sum } from './digest.ts'
 import { type MigrationPorts, migrationOf, type Side } from './side.ts'
 
@@ -14,7 +15,7 @@ const DRAIN_MS: Millis = 3000
 const POLL_MS: Millis = 50
 
 /** The facts that a run stores as JSON in the note of a mark. */
-interface Note {
+interface Note extends CopyNote {
   /** Tells this engine from all others, whichever address it has. */
   readonly self: string
   /** The `self` of the other engine, or the address of a broker. */
@@ -130,8 +131,8 @@ export class SharedMigrationMark {
       await pause(this.#ports, POLL_MS, call.signal)
   }
 
-  /** Lets programs use the data as before the migration. */
-  async reopen(change: Pick<Note, 'partner'> = {}): Promise<void> {
+  /** Lets programs use the data as before the migration. By default, that cancels it. */
+  async reopen(change: Pick<Note, 'partner' | 'isCopying'> = { isCopying: undefined }): Promise<void> {
     const { paused } = this.note
     const { queueAdmin } = this.#side.driver
     await this.set('open', change)
@@ -145,7 +146,7 @@ export class SharedMigrationMark {
   /** Reopens the data after a failure of this run, unless another run has taken over or the data has moved. */
   async retreat(): Promise<void> {
     const present = await SharedMigrationMark.read(this.#side, this.#subjects, { ...this.#ports, call: this.#longCall })
-    if (present.note.run === this.#run && present.mark.state !== 'moved') await present.reopen()
+    if (present.note.run === this.#run && present.mark.state !== 'moved') await present.reopen({})
   }
 
   #pause(queue: string, isPaused: boolean, call: CallOptions): Promise<void> {
