@@ -192,6 +192,9 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
     await server.run(`ALTER ROLE test SET default_transaction_read_only = on; ${cut}`)
     const refusal = (): Promise<unknown> => troupe.queue(jobs).send('refused', { timeout: 500 }).catch(codeOf)
     await until(async () => (await refusal()) === 'NO_QUORUM')
+    // The outcome is rightly unknown if the time runs out during an attempt.
+    const pause = () => troupe.queue(jobs).pause({ timeout: 500 })
+    await until(() => pause().catch(({ code, outcome }) => code === 'NO_QUORUM' && outcome === 'failed'))
     await server.run('BEGIN READ WRITE; ALTER ROLE test RESET default_transaction_read_only; COMMIT')
     await until(() => succeeds(troupe.queue(jobs).send('after')))
     await until(() => done.includes('after'))

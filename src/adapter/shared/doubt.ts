@@ -11,28 +11,32 @@ const NO_ANSWER: readonly string[] = ['TIMEOUT', 'UNREACHABLE', 'NO_QUORUM', 'CL
 
 type Methods = Record<string, (...args: unknown[]) => Promise<unknown>>
 
-/** Marks the error of an attempt after one that may have arrived. */
-const AFTER_LOSS = Symbol('after a loss')
+/** The requests that have met an error, and for each whether any of its attempts so far may have had an effect. */
+const REQUESTS = new WeakMap<TroupeError, { isInDoubt: boolean }[]>()
 
-/** Wraps the attempts of one request, so that `inDoubt` trusts no refusal that follows a lost answer. */
+/** Wraps the attempts of one request, so that `inDoubt` trusts a refusal only if all attempts were refused. */
 export function watchingLosses<Answer>(
   attempt: () => Promise<Answer>,
   mayHaveArrived: (error: TroupeError) => boolean,
 ): () => Promise<Answer> {
-  let wasLost = false
-  return () =>
-    attempt().catch((error: unknown) => {
+  const request = { isInDoubt: false }
+  return () => {
+    const wasLost = request.isInDoubt
+    request.isInDoubt = true
+    return attempt().catch((error: unknown) => {
       if (!isTroupeError(error)) throw error
-      if (wasLost) Object.defineProperty(error, AFTER_LOSS, { value: true })
-      wasLost ||= mayHaveArrived(error)
+      const isRefused = !wasLost && !mayHaveArrived(error) && !isTroupeError(error, 'TIMEOUT', 'CLOSED')
+      request.isInDoubt = !isRefused
+      REQUESTS.getOrInsert(error, []).push(request)
       throw error
     })
+  }
 }
 
 /** Returns the error with an unknown outcome, unless it is a refusal. It keeps its code, so callers still try again. */
 export function inDoubt(error: unknown): unknown {
   if (!isTroupeError(error) || error.outcome === 'unknown') return error
-  if (!(AFTER_LOSS in error) && !NO_ANSWER.includes(error.code)) return error
+  if (!(REQUESTS.get(error)?.some(({ isInDoubt }) => isInDoubt) ?? NO_ANSWER.includes(error.code))) return error
   const { code, message, details } = error
   const doubt = `${message} (the call may have had its effect, and a repetition does no harm)`
   return new TroupeError(code, doubt, { cause: error.cause, details, outcome: 'unknown' })
