@@ -2,7 +2,7 @@
 
 import { type Headers, withoutOrigin } from '../../../base/binary/headers.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import type { WallMillis } from '../../../base/time.ts'
+import type { Millis, Timer, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, Delivery, Effect, NamedTopic } from '../../../contract/contract.ts'
 import type { PolledIterator } from '../../../contract/facet/call.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
@@ -13,6 +13,8 @@ import type { MessageParts } from '../parts.ts'
 
 /** The most bytes of a value or result that an entry keeps. */
 export const KEPT_BYTES: number = 64 * 1024
+/** How long the event of a start waits, so that the acknowledgement of a short handler can carry it. */
+const START_WAIT_MS: Millis = 10
 
 /** An entry as its topic keeps it. Undefined members may be missing, as in JSON. */
 export type StoredEntry = Pick<FinishedMessage, 'id' | 'key' | 'state' | 'isTruncated' | 'attempts' | 'finishedAt'> &
@@ -21,7 +23,7 @@ export type StoredEntry = Pick<FinishedMessage, 'id' | 'key' | 'state' | 'isTrun
 type Published = Extract<Effect, { type: 'publish' }>
 
 export interface Recording extends HistoryTopics {
-  readonly parts: Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'pool'>
+  readonly parts: Pick<MessageParts, 'codec' | 'clock' | 'scheduler' | 'driver' | 'pool'>
   readonly consumer: string
 }
 
@@ -78,6 +80,8 @@ class Recorder {
   readonly #commit: NonNullable<Delivery['commit']>
   readonly #recording: Recording
   #startedAt: WallMillis | undefined
+  /** Runs while the start has not been told. */
+  #untold: Timer | undefined
   #hasFailed = false
 
   constructor(delivered: Delivery, commit: NonNullable<Delivery['commit']>, recording: Recording) {
@@ -87,9 +91,9 @@ class Recorder {
   }
 
   started(): void {
-    const { parts, consumer } = this.#recording
-    this.#startedAt = parts.clock.wallTime()
-    this.#tell({ type: 'started', consumer })
+    const { clock, scheduler } = this.#recording.parts
+    this.#startedAt = clock.wallTime()
+    this.#untold = scheduler.at(clock.now() + START_WAIT_MS, () => this.#tell())
   }
 
   progressed(value: Uint8Array): void {
@@ -105,12 +109,21 @@ class Recorder {
 
   async commit(effects: readonly Effect[], options: CallOptions): Promise<void> {
     const result = effects.find((effect) => effect.type === 'result')?.value
+    const start = this.#takeStart()
+    const commit = (mostBytes: number): Promise<void> =>
+      this.#commitWith(
+        effects,
+        [...start.map((event) => this.#event(event)), ...this.#completion(result, mostBytes)],
+        options,
+      )
     try {
-      await this.#commitWith(effects, this.#completion(result, KEPT_BYTES), options)
-    } catch (error) {
       // An engine that stores JSON may have delivered a value that it cannot store, such as the bytes of another program.
-      if (!isTroupeError(error, 'UNSERIALIZABLE')) throw error
-      await this.#commitWith(effects, this.#completion(result, 0), options)
+      await commit(KEPT_BYTES).catch((error) =>
+        isTroupeError(error, 'UNSERIALIZABLE') ? commit(0) : Promise.reject(error),
+      )
+    } catch (error) {
+      if (!isTroupeError(error) || error.outcome === 'failed') this.#tell(...start)
+      throw error
     }
   }
 
@@ -126,7 +139,7 @@ class Recorder {
 
   #completion(stored: Uint8Array | undefined, mostBytes: number): readonly Published[] {
     const { id, key, headers, attempt, sentAt, payload, large } = this.#delivered
-    const { parts, consumer, finished, events } = this.#recording
+    const { parts, consumer, finished } = this.#recording
     const hasValue = large === undefined && payload.length <= mostBytes
     const hasResult = stored === undefined || stored.length <= mostBytes
     const result = hasResult && stored !== undefined ? this.#decoded(stored) : undefined
@@ -144,16 +157,27 @@ class Recorder {
       finishedAt: parts.clock.wallTime(),
       consumer,
     }
-    return [this.#record(finished, entry), this.#record(events, { id, key, attempt, type: 'completed', result })]
+    return [this.#record(finished, entry), this.#event({ type: 'completed', result })]
   }
 
-  /** Publishes an event that no settlement carries. The message does not wait for it, so an outage may lose it. */
-  #tell(details: QueueEventDetails): void {
-    const { id, key, attempt } = this.#delivered
+  #takeStart(): QueueEventDetails[] {
+    if (this.#untold === undefined) return []
+    this.#untold.cancel()
+    this.#untold = undefined
+    return [{ type: 'started', consumer: this.#recording.consumer }]
+  }
+
+  /** Publishes events that no settlement carries. The message does not wait for them, so an outage may lose them. */
+  #tell(...all: readonly QueueEventDetails[]): void {
     const { parts, events } = this.#recording
-    const publish = async (): Promise<unknown> =>
-      parts.driver.topics.publish(events, this.#record(events, { id, key, attempt, ...details }), NO_OPTIONS)
-    publish().catch(() => undefined)
+    const publish = async (details: QueueEventDetails): Promise<unknown> =>
+      parts.driver.topics.publish(events, this.#event(details), NO_OPTIONS)
+    for (const details of [...this.#takeStart(), ...all]) publish(details).catch(() => undefined)
+  }
+
+  #event(details: QueueEventDetails): Published {
+    const { id, key, attempt } = this.#delivered
+    return this.#record(this.#recording.events, { id, key, attempt, ...details })
   }
 
   #record(topic: NamedTopic, value: object): Published {
