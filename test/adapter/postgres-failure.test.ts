@@ -8,7 +8,7 @@ import { Database } from '../../src/adapter/postgres/connection/database.ts'
 import { type PostgresOptions, postgres } from '../../src/adapter/postgres/postgres.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
-import { isTroupeError } from '../../src/base/error.ts'
+import { isTroupeError, TroupeError } from '../../src/base/error.ts'
 import { open } from '../../src/platform/open.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll, OsProcess, root, until } from '../process/os-process.ts'
@@ -199,6 +199,26 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
     await until(() => succeeds(troupe.queue(jobs).send('after')))
     await until(() => done.includes('after'))
     expect(done.at(-1)).toBe('after')
+  })
+
+  test.each([
+    ['a refusal', ['FORBIDDEN'], 'failed'],
+    ['a refusal after a lost answer', ['UNREACHABLE', 'FORBIDDEN'], 'unknown'],
+    ['lost answers', ['UNREACHABLE'], 'unknown'],
+  ] as const)('a move of a message that meets %s has the right outcome', async (_, codes, outcome) => {
+    const troupe = await connect()
+    const { id } = await troupe.queue(jobs).send('later', { delay: '1h' })
+    const { attempt } = Database.prototype
+    let count = 0
+    const spy = vi.spyOn(Database.prototype, 'attempt').mockImplementation(function (this: Database, ...given) {
+      if (!given[0].text.includes('move')) return attempt.apply(this, given)
+      return Promise.reject(new TroupeError(codes[count++] ?? codes[0], 'planted'))
+    })
+    ends.push(() => spy.mockRestore())
+    const timeout = codes.at(-1) === 'UNREACHABLE' ? 200 : 60_000
+    await expect(troupe.driver.messages?.move?.('jobs', id, { dueAt: 0 }, { timeout })).rejects.toMatchObject({
+      outcome,
+    })
   })
 
   test('ten programs can start at once on an empty PostgreSQL database', async () => {
