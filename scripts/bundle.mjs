@@ -228,7 +228,7 @@ async function writeEngineSource() {
     output: { format: 'cjs', comments: false, minify: true, codeSplitting: false },
   })
   // The highest quality would take twice as long, and save 2 %.
-  const packed = brotliCompressSync(output[0].code, { params: { [constants.BROTLI_PARAM_QUALITY]: 11 } })
+  const packed = brotliCompressSync(output[0].code, { params: { [constants.BROTLI_PARAM_QUALITY]: 10 } })
   const comment = '// The code of platform/engine-thread.js with its imports, compressed with Brotli, in Base64.'
   write(`bundle/${ENGINE_SOURCE}.cjs`, `${comment}\nexports.ENGINE_SOURCE = '${packed.toString('base64')}'\n`)
 }

@@ -97,6 +97,15 @@ describe.skipIf(Postgres.programs() === undefined)('handlers and `within` (skipp
     expect(await queue.stats()).toMatchObject({ ...EMPTY, dead: 2 })
   })
 
+  test('a rollback keeps the event of the start', async () => {
+    const { queue, transact } = await start({ history: true })
+    queue.work((_, { commit }) => transact(commit, 'ROLLBACK'))
+    await queue.send(1)
+    const types: string[] = []
+    for await (const { type } of queue.events({ from: 'earliest' })) if (types.push(type) === 3) break
+    expect(types.sort()).toEqual(['dead', 'failed', 'started'])
+  })
+
   test('a handler repeats its transaction, which commits its effects once', async () => {
     const { troupe, queue, failures, onFailure, transact } = await start({ history: true })
     const mails = defineQueue<number>('mails')

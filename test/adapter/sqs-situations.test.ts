@@ -362,6 +362,21 @@ test('`open` rejects if nothing answers at the endpoint of SQS', async () => {
   await expect(connect(address)).rejects.toMatchObject({ code: 'UNREACHABLE' })
 })
 
+test.each([
+  ['delete', 'DeleteQueue'],
+  ['purge', 'PurgeQueue'],
+] as const)('the outcome of a `%s` is unknown if SQS refuses it only for the dead letters', async (method, action) => {
+  const queue = (await connect()).queue(own())
+  await queue.send('a')
+  proxy.rule = answering(action, async (_action, fields, forward) =>
+    JSON.stringify(fields).includes('-dead')
+      ? { status: 403, fields: { __type: 'com.amazonaws.sqs#AccessDenied' } }
+      : { status: 200, fields: await forward() },
+  )
+  const call = method === 'purge' ? queue.purge('all') : queue.delete()
+  await expect(call).rejects.toMatchObject({ code: 'FORBIDDEN', outcome: 'unknown' })
+})
+
 test('every message in SQS is handled although every seventh request fails', async () => {
   const queue = (await connect()).queue(own())
   let at = 0

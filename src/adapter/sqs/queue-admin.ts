@@ -1,5 +1,6 @@
 /** Provides the administration of queues in SQS, which counts messages only approximately. */
 
+import { allSteps, inSteps } from '../../call/steps.ts'
 import type { QueueAttributeName } from '@aws-sdk/client-sqs'
 import { TroupeError } from '../../base/error.ts'
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
@@ -75,12 +76,14 @@ export class SqsQueueAdmin implements QueueAdmin {
     return this.#client.run(options, async (signal) => {
       const { live, dead } = await this.#urlsOf(queue, signal)
       const urls = [what === 'dead' ? undefined : live, what === 'waiting' ? undefined : dead]
-      const purged = urls.map((url) =>
-        this.#countThen(url, signal, (QueueUrl) =>
-          this.#client.send((sqs, end) => sqs.purgeQueue({ QueueUrl }, end), signal),
-        ),
-      )
-      return (await Promise.all(purged)).reduce((all, count) => all + count, 0)
+      const purged = urls
+        .filter((url) => url !== undefined)
+        .map((url) =>
+          this.#countThen(url, signal, (QueueUrl) =>
+            this.#client.send((sqs, end) => sqs.purgeQueue({ QueueUrl }, end), signal),
+          ),
+        )
+      return (await allSteps(purged)).reduce((all, count) => all + count, 0)
     })
   }
 
@@ -88,24 +91,20 @@ export class SqsQueueAdmin implements QueueAdmin {
     return this.#client.run(options, async (signal) => {
       checkUnused(`queue '${queue}'`, { consumers: this.#consumers.statusOf(queue).length })
       const { live, dead } = await this.#urlsOf(queue, signal)
-      let deleted = 0
-      for (const url of [live, dead]) {
-        deleted += await this.#countThen(url, signal, (QueueUrl) =>
-          this.#client.send((sqs, end) => sqs.deleteQueue({ QueueUrl }, end), signal),
-        )
-      }
-      this.#catalog.forget(queue)
-      return deleted
+      const remove = (QueueUrl: string): Promise<unknown> =>
+        this.#client.send((sqs, end) => sqs.deleteQueue({ QueueUrl }, end), signal)
+      return inSteps(async (step) => {
+        let deleted = 0
+        for (const url of [live, dead])
+          if (url !== undefined) deleted += await step(this.#countThen(url, signal, remove))
+        this.#catalog.forget(queue)
+        return deleted
+      })
     })
   }
 
   /** Counts the messages of a queue, acts on it, and resolves with their number. */
-  async #countThen(
-    url: string | undefined,
-    signal: AbortSignal,
-    act: (url: string) => Promise<unknown>,
-  ): Promise<number> {
-    if (url === undefined) return 0
+  async #countThen(url: string, signal: AbortSignal, act: (url: string) => Promise<unknown>): Promise<number> {
     const counts = await this.#count(url, signal)
     await act(url)
     return sum(counts)

@@ -64,6 +64,9 @@ export interface MessageParts extends TimePorts {
   readonly unfinished?: UnfinishedWrites
   /** Undefined if the program has only one engine. */
   readonly engineOfQueue?: Combination['engineOfQueue'] | undefined
+  /** It knows only full names, which include the `namespace`. */
+  readonly migrationOfTopics?: CompleteDriver['migration']
+  readonly namespace?: string | undefined
   readonly codec: ValueCodec
   /** The memory for payloads that are passed straight to the driver. Undefined if the driver may keep them. */
   readonly pool: BytePool | undefined

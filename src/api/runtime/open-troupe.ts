@@ -195,6 +195,8 @@ class OpenTroupe implements Troupe {
       around: parts.around,
       problems: new WorkerProblems(parts.clock),
       engineOfQueue: parts.driver.engineOfQueue,
+      migrationOfTopics: (parts.driver.engineOfTopics ?? parts.driver).migration,
+      namespace: parts.namespace,
       histories: lazy(() => new Histories(() => this.#parts, untraced)),
       signalEffect: (...signal) => signalEffect(this.#parts, ...signal),
       log: parts.log,

@@ -155,11 +155,7 @@ export class ByteWriter {
 
   /** Overwrites a 32-bit number written earlier, such as a length that was not known yet. */
   patchU32(at: number, value: number): void {
-    const { bytes } = this
-    bytes[at] = value
-    bytes[at + 1] = value >>> 8
-    bytes[at + 2] = value >>> 16
-    bytes[at + 3] = value >>> 24
+    putWord(this.bytes, at, value)
   }
 
   /** Returns a copy of all written bytes. The writer is empty afterwards and keeps its buffer. */

@@ -38,6 +38,8 @@ export type Combination = FacetDriver & {
   readonly joins?: ((operation: Operation, name: string) => boolean) | undefined
   /** Describes the engine of a queue; undefined if none is named for it. */
   readonly engineOfQueue?: (queue: string) => QueueEngine | undefined
+  /** The engine that keeps the topics. */
+  readonly engineOfTopics?: FacetDriver | undefined
 }
 
 /** The abilities that differ between the engines of queues. */
@@ -90,6 +92,7 @@ export function combineDrivers(drivers: AcceptedDrivers, own?: FacetDriver): Com
     pingNeeded: needed && pingOf(needed, layout.all),
     hasStatusOfBroker: told !== undefined && needed?.includes(told) === false,
     outboxes,
+    engineOfTopics: topics,
     joins: (operation, name) => layout.joins(operation, name),
     engineOfQueue: (queue) => {
       const engine = layout.find(queue)

@@ -60,13 +60,24 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
     ['a broker', {}, ['--topics', '*']],
   ])('a purge that the copy in %s would miss fails, until the migration is cancelled', async (_, rules, words) => {
     const [source, target] = [await engineOf('troupe', server), await engineOf('postgres', server)]
-    const topic = (await source.open({ namespace: 'shop' })).topic(defineTopic('news', rules))
+    const troupe = await source.open({ namespace: 'shop' })
+    const topic = troupe.topic(defineTopic('news', rules))
     for (const key of ['ann', 'bob']) await topic.publish(1, { key })
     const failing = terminalWith(() => ({ highest: () => Promise.reject(new Error('broken')) }))
     expect((await failing.migrate(source.url, target.url, ...words))[1]).toContain('broken')
     await expect(topic.purge({ key: 'ann' })).rejects.toMatchObject({ code: 'CONFLICT', outcome: 'failed' })
+    expect(await troupe.topic(defineTopic('other')).purge({ key: 'ann' })).toBe(0)
     expect((await migrate(source.url, target.url, ...words, '--cancel'))[0]).toBe(0)
     expect(await topic.purge({ key: 'ann' })).toBe(1)
+  })
+
+  test('a purge notices the migration of the topics, also if the maps are in another engine', async () => {
+    const [source, target] = [await engineOf('postgres', server), await engineOf('postgres', server)]
+    const troupe = closedLater(await open({ drivers: { topics: await driverOfUrl(source.url) } }))
+    const topic = troupe.topic(defineTopic('news', { compact: true }))
+    await topic.publish(1, { key: 'ann' })
+    expect((await migrate(source.url, target.url, '--prepare'))[0]).toBe(0)
+    await expect(topic.purge({ key: 'ann' })).rejects.toMatchObject({ code: 'CONFLICT' })
   })
 
   test('a move to a broker names the hooks and histories that stay behind', async () => {

@@ -5,6 +5,7 @@ import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, Timer, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, Delivery, Effect, NamedTopic } from '../../../contract/contract.ts'
 import type { PolledIterator } from '../../../contract/facet/call.ts'
+import { outside } from '../../../contract/middleware/within.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { decodeFailure } from '../failure-record.ts'
 import type { FinishedMessage, HistoryTopics, QueueEventDetails } from '../history.ts'
@@ -109,6 +110,8 @@ class Recorder {
 
   async commit(effects: readonly Effect[], options: CallOptions): Promise<void> {
     const result = effects.find((effect) => effect.type === 'result')?.value
+    // A rollback of the application's transaction must not take the start with it.
+    if (this.#recording.parts.driver.isWithin?.() === true) this.#tell()
     const start = this.#takeStart()
     const commit = (mostBytes: number): Promise<void> =>
       this.#commitWith(
@@ -171,7 +174,7 @@ class Recorder {
   #tell(...all: readonly QueueEventDetails[]): void {
     const { parts, events } = this.#recording
     const publish = async (details: QueueEventDetails): Promise<unknown> =>
-      parts.driver.topics.publish(events, this.#event(details), NO_OPTIONS)
+      outside(parts, () => parts.driver.topics.publish(events, this.#event(details), NO_OPTIONS))
     for (const details of [...this.#takeStart(), ...all]) publish(details).catch(() => undefined)
   }
 

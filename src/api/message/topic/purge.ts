@@ -3,7 +3,9 @@
 import { type Outcome, TroupeError } from '../../../base/error.ts'
 import { inSteps } from '../../../call/steps.ts'
 import type { CallOptions, MigrationMark, NamedTopic, ReadRecord } from '../../../contract/contract.ts'
+import { ALL_NAMESPACES, Namespace } from '../../../contract/convention/namespace.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import type { MessageParts } from '../parts.ts'
 import { recordsOf } from './stretch.ts'
 
 export interface Purge {
@@ -47,14 +49,16 @@ export interface CopyNote {
  * Refuses a purge whose records could survive in the copy of a migration. A move of the whole engine counts the records,
  * and so notices a purge itself, unless the topic is compacted.
  */
-export async function purgeUncopied(driver: CompleteDriver, purge: Purge, options: CallOptions): Promise<number> {
+export async function purgeUncopied(parts: MessageParts, purge: Purge, options: CallOptions): Promise<number> {
+  const { driver, migrationOfTopics, namespace = '' } = parts
   const { name, rules } = purge.topic
+  const own = `topic ${namespace === ALL_NAMESPACES ? name : new Namespace(namespace).full(name)}`
   const marks = async (): Promise<MigrationMark[]> =>
-    [...((await driver.migration?.marks(options)) ?? [])]
-      .filter(([subject]) => (subject === 'engine' ? rules.compact : subject.startsWith('topic ')))
+    [...((await migrationOfTopics?.marks(options)) ?? [])]
+      .filter(([subject]) => (subject === 'engine' ? rules.compact : subject === own))
       .map(([, mark]) => mark)
   const conflict = (outcome: Outcome): TroupeError => {
-    const remedy = 'purge again when `troupe migrate` has switched, or cancel it with `--cancel`'
+    const remedy = 'purge again when `troupe migrate` has switched, or repeat that command with `--cancel`'
     const fact = `a migration may keep a copy of the records of the topic '${name}'`
     return new TroupeError('CONFLICT', `${fact}: ${remedy}`, { outcome })
   }

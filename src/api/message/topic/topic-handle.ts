@@ -266,7 +266,7 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     // The stored number of partitions counts. With another one, the call would search the wrong partition.
     const topic = (await driver.topicAdmin.topics(options)).find(({ name }) => name === this.name) ?? this.#topic
     const partition = partitionOf(key, topic.rules.partitions)
-    return purgeUncopied(driver, { topic, partition, isMeant: (record) => record.key === key }, options)
+    return purgeUncopied(this.#parts, { topic, partition, isMeant: (record) => record.key === key }, options)
   }
 
   async delete(given: CallOptions<Duration> = NO_OPTIONS): Promise<void> {
