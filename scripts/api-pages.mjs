@@ -214,6 +214,7 @@ export async function writePages(entries, out) {
   app.converter.on('resolveEnd', ({ project }) => hideWrongCalls(project), 1000)
   const project = await app.convert()
   if (project === undefined) throw new Error('TypeDoc could not read the declarations: see its errors above')
+  hideInheritedMethods(project)
   await app.generateOutputs(project)
 }
 
@@ -264,6 +265,22 @@ function hideWrongCalls(project) {
   for (const item of project.getReflectionsByKind(ReflectionKind.SomeExport | ReflectionKind.CallSignature)) {
     const text = item.isSignature() ? item.parameters?.map(({ type }) => type).join() : item.name
     if (names.test(text ?? '')) project.removeReflection(item)
+  }
+}
+
+/**
+ * Leaves a method or accessor only with the type that declares it. The types that inherit it link to that type.
+ * @param {import('typedoc').ProjectReflection} project
+ */
+function hideInheritedMethods(project) {
+  const types = project.getReflectionsByKind(ReflectionKind.ClassOrInterface).filter((type) => type.isDeclaration())
+  const shown = new Set(types.map(({ name }) => name))
+  for (const type of types) {
+    for (const member of type.getChildrenByKind(ReflectionKind.Method | ReflectionKind.Accessor))
+      if (shown.has(member.inheritedFrom?.name.split('.')[0] ?? '')) project.removeReflection(member)
+    for (const group of type.groups ?? [])
+      group.children = group.children.filter(({ id }) => project.getReflectionById(id) !== undefined)
+    if (type.groups !== undefined) type.groups = type.groups.filter(({ children }) => children.length > 0)
   }
 }
 
