@@ -43,3 +43,18 @@ export class Backoff {
     this.#failures = 0
   }
 }
+
+const LINE_PAUSES: Pauses = { firstMs: 5000, longestMs: 300_000, growth: 3 }
+
+/** Spaces the lines of progress in a log ever wider, so that long work needs only a few. */
+export class LinePace {
+  #lines = 0
+  #dueAt: Millis = Number.NEGATIVE_INFINITY
+
+  /** Whether a line may be written now. If so, it counts as written. */
+  admits(now: Millis): boolean {
+    if (now < this.#dueAt) return false
+    this.#dueAt = now + pauseLength(LINE_PAUSES, this.#lines++)
+    return true
+  }
+}

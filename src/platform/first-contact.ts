@@ -7,6 +7,7 @@ import { formatAddress } from '../api/runtime/address.ts'
 import { type Bar, namesOf, shardProblems } from '../api/runtime/health.ts'
 import type { Settings } from '../api/runtime/options.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
+import { LinePace } from '../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
 import { isTransient } from '../call/retry.ts'
@@ -119,15 +120,13 @@ export class FirstContact {
 
   /** Waits while a new cluster restores its backup. Only a failure ends this early, because the work would end with the node. */
   async restored(troupe: Pick<Troupe, 'cluster'>): Promise<void> {
-    for (;;) {
+    for (const pace = new LinePace(); ;) {
       const { backup } = await troupe.cluster.status()
       if (backup?.isRestoring !== true) return
       if (backup.failure !== undefined && !this.#isWaiting)
         throw new TroupeError(backup.failure.code, restoringReason(backup))
-      if (this.#waited > this.#noticeAt) {
-        this.#noticeAt = this.#waited + NOTICE_MS
+      if (this.#waited > NOTICE_MS && pace.admits(this.#waited))
         this.#tell('RESTORING', `its data: ${restoringReason(backup)}`)
-      }
       await sleep(PAUSE_MS)
     }
   }
@@ -145,7 +144,7 @@ export class FirstContact {
         const remedy = 'let it switch, or raise `waitForCluster`'
         throw new TroupeError('OVERLOADED', `after ${this.#settings.waitForCluster} ms, ${reason}: ${remedy}`)
       }
-      await this.#pause(async () => `${reason}. Let it switch`)
+      await this.#pause(async () => `${reason}. Let it switch`, 'MIGRATING')
     }
   }
 
@@ -157,13 +156,13 @@ export class FirstContact {
     return this.#waited < this.#settings.waitForCluster
   }
 
-  async #pause(reason: () => Promise<string>): Promise<void> {
+  async #pause(reason: () => Promise<string>, code = 'NO_QUORUM'): Promise<void> {
     if (this.isCancelled) throw closed()
     if (this.#waited > this.#noticeAt) {
       this.#noticeAt = this.#waited + NOTICE_MS
       const { waitForCluster: limit } = this.#settings
       const end = Number.isFinite(limit) ? ` Otherwise \`waitForCluster\` ends the wait after ${limit} ms.` : ''
-      this.#tell('NO_QUORUM', `the cluster: ${await reason()}.${end}`)
+      this.#tell(code, `the cluster: ${await reason()}.${end}`)
     }
     await sleep(PAUSE_MS * (0.5 + Math.random()))
   }

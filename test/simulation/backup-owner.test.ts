@@ -306,5 +306,7 @@ test('all nodes show the steps of a restore, and the restoring one logs them', a
   const stepsOf = (keeper?: Keeper) => [...new Set(keeper?.states.flatMap(({ progress }) => progress?.step ?? []))]
   expect(stepsOf(first)).toEqual(['waiting', 'checking', 'loading'])
   expect(stepsOf(other)).toEqual(stepsOf(first))
-  expect(first?.logged.join('\n')).toMatch(/RESTORING .*waits.*\nRESTORING .*loaded 0% of 1 MB/)
+  expect(first?.logged.join('\n')).toMatch(/RESTORING .*waits.*\nRESTORING .*checked.*\nRESTORING .*loaded 0% of 1 MB/)
+  await scene.pass(10_000)
+  expect(first?.logged).toContainEqual(expect.stringMatching(/^RESTORED .*\(info\)$/))
 })

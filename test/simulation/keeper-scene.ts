@@ -114,7 +114,7 @@ export function startKeeper(scene: Scene, archive: Archive, options: KeeperOptio
     shipped: () => {},
     archive,
     driver,
-    log: { add: ({ code, message }) => void keeper.logged.push(`${code} ${message}`) },
+    log: { add: ({ level, code, message }) => void keeper.logged.push(`${code} ${message} (${level})`) },
     signal: halted.signal,
     publish: (state) => Object.assign(keeper, { state }).states.push(state),
   }

@@ -44,7 +44,7 @@ export type EngineMode = 'thread' | 'inline'
 export type ReadProof = 'quorum' | 'lease'
 /** Whether the cluster takes a step by itself, or waits for the command of an operator. */
 export type Trigger = 'automatic' | 'manual'
-/** How events are printed: as warnings for people, or as lines of JSON. */
+/** How events are printed: as text for people, or as lines of JSON. */
 export type LogFormat = 'text' | 'json'
 
 /** The options after parsing. */
@@ -515,7 +515,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "'text'",
     variable: 'TROUPE_LOG_FORMAT',
     meaning:
-      "How events are printed on stderr if there is no `logger`: 'text' as warnings of Node, which `process.on('warning')` receives too, 'json' as one line of JSON for each event.",
+      "How events are printed on stderr if there is no `logger`: 'text' as plain lines, or 'json' as one line of JSON for each event. With 'text', the levels 'warn' and 'error' are warnings of Node, which `process.on('warning')` receives too.",
     cost: "With 'json' there are no `'warning'` events.",
     read: oneOf('text', 'json'),
   },

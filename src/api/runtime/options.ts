@@ -177,7 +177,7 @@ export interface OpenOptions extends LogOptions {
 
 /** The options of `open` for its log. */
 export interface LogOptions {
-  /** Gets the events of this process and its node. Default: they are printed on stderr, as warnings of Node. */
+  /** Gets the events of this process and its node. Default: they are printed on stderr. */
   readonly logger?: Logger
   /**
    * The least important events that are logged: `'debug'`, `'info'`, `'warn'` or `'error'`; with other levels for some

@@ -4,7 +4,7 @@
  */
 
 import { defined } from '../../base/argument.ts'
-import { type Pauses, pauseLength } from '../../base/backoff.ts'
+import { LinePace, type Pauses, pauseLength } from '../../base/backoff.ts'
 import { dateAt } from '../../base/calendar/date.ts'
 import { ignoreConflict, ignoring, isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
@@ -39,8 +39,9 @@ export class FirstStart {
   /** How often the present attempt has begun to read its backup. The first reading checks it, and the second loads it. */
   #readings = 0
   #failure: Failure | undefined
-  /** When the log gets the next line about the progress. A short restore needs none. */
+  /** When the log gets the first line about the progress. A short restore needs none. */
   #logAt: Millis | undefined
+  readonly #paces = new Map<RestoreProgress['step'], LinePace>()
 
   /** @param ownership undefined for a copy, which never owns the target */
   constructor(ports: KeeperPorts, ownership: Ownership | undefined, replay: Replay) {
@@ -171,7 +172,7 @@ export class FirstStart {
       await past.close()
     }
     const message = `this new cluster has restored ${name}, as of ${dateAt(past.at).toISOString()}`
-    log.add({ level: 'warn', module: 'backup', code: 'RESTORED', message })
+    log.add({ level: 'info', module: 'backup', code: 'RESTORED', message })
     return 'restored'
   }
 
@@ -205,7 +206,7 @@ export class FirstStart {
     this.#publish(failure, progress)
     this.#logAt ??= clock.now() + LOG_MS
     if (failure !== undefined || clock.now() < this.#logAt) return
-    this.#logAt = clock.now() + LOG_MS
+    if (!this.#paces.getOrInsertComputed(progress.step, () => new LinePace()).admits(clock.now())) return
     log.add({ level: 'info', module: 'backup', code: 'RESTORING', message: describeProgress(progress) })
   }
 

@@ -15,6 +15,6 @@ export function tellDataPlace({ dataDir, durability }: Settings, log: ProcessLog
   if (message === last.message || COMMAND.isRunning) return
   last.message = message
   if (log.hasLogger || log.format === 'json') log.add({ level: 'info', module: 'disk', code: 'DATA_PLACE', message })
-  // The log would print a warning of Node, and this is none.
+  // Each start prints this line, so it has no code.
   else if (log.isEnabled('disk', 'info')) process.stderr.write(`troupe: ${message}\n`)
 }

@@ -1,5 +1,6 @@
 /** The log of this process: its events go to the application's logger, or to stderr. */
 
+import { Console } from 'node:console'
 import { setTimeout } from 'node:timers'
 import type { LogFormat } from '../../api/runtime/option-table.ts'
 import type { Settings } from '../../api/runtime/options.ts'
@@ -33,7 +34,7 @@ export class ProcessLog extends Log {
   constructor(settings: LogSettings & CollectorOptions) {
     const { logger, logLevel, logFormat, logErrors } = settings
     const clock = new RealClock()
-    const print = logFormat === 'json' ? printJson : printWarning
+    const print = logFormat === 'json' ? printJson : printText
     super(
       { wallTime: () => clock.wallTime(), levels: new LogLevels(logLevel), showsErrors: logErrors === 'shown' },
       logger === undefined ? print : (event) => logTo(logger, event, print),
@@ -51,13 +52,19 @@ export class ProcessLog extends Log {
   }
 }
 
-/** Prints an event as a warning of Node: it goes to stderr, unless the process listens to `'warning'`. */
-function printWarning({ message, code }: LogEvent): void {
-  process.emitWarning(message, { type: 'TroupeWarning', code })
+/** Prints a warning or an error as a warning of Node, and any other event as a plain line. */
+function printText({ level, message, code }: LogEvent): void {
+  if (level === 'warn' || level === 'error') process.emitWarning(message, { type: 'TroupeWarning', code })
+  else printLine(`troupe: [${code}] ${message}`)
+}
+
+/** Unlike a plain write, a console does not end the process if the reader of stderr has gone. */
+function printLine(line: string): void {
+  new Console(process.stderr).log(line)
 }
 
 function printJson(event: LogEvent): void {
-  process.stderr.write(`${jsonLine(event)}\n`)
+  printLine(jsonLine(event))
 }
 
 export function jsonLine(event: LogEvent): string {

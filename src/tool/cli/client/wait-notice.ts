@@ -1,5 +1,6 @@
 /** Watches a command. When it has been silent for a while, this says what it waits for, and what would end the wait. */
 
+import { LinePace } from '../../../base/backoff.ts'
 import type { Millis } from '../../../base/time.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import type { Client, Command, Terminal } from '../line/command.ts'
@@ -22,6 +23,8 @@ export class WaitNotice {
   readonly #timer: NodeJS.Timeout
   /** The client of the command, or the name of what it connects to. */
   #client: Client | string | undefined
+  /** Only a terminal can replace a line, so a file gets few of them. */
+  readonly #paces = { progress: new LinePace(), reasons: new LinePace() }
   #progress = ''
   #isReading = false
   #usesBackups = false
@@ -48,7 +51,7 @@ export class WaitNotice {
       printProgress: (text) => {
         if (text !== this.#progress) this.#moved()
         this.#progress = text
-        terminal.printProgress(text)
+        if (terminal.drawsProgress || this.#paces.progress.admits(performance.now())) terminal.printProgress(text)
       },
       input: () => this.#input(),
       openBackups: (addresses, options) => {
@@ -100,6 +103,7 @@ export class WaitNotice {
     this.#looks++
     const reason = await this.#reason()
     if (this.#looks === 0 || reason === this.#told) return
+    if (reason !== undefined && !drawsProgress && !this.#paces.reasons.admits(performance.now())) return
     this.#told = reason
     if (reason === undefined) return
     const ends = this.#command.flags.timeout === undefined ? 'Ctrl-C' : 'Ctrl-C or --timeout'

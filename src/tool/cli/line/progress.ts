@@ -19,7 +19,7 @@ const ESTIMATE_AFTER_MS = 2000
 /**
  * Returns a function that reports progress on standard error.
  *
- * @param logEveryMs the distance of the lines if standard error is no terminal; by default it gets none
+ * @param logEveryMs the least distance of the lines if standard error is no terminal; by default it gets none
  */
 export function progressReporter(printer: Printer, logEveryMs: number = Number.POSITIVE_INFINITY): Report {
   const everyMs = printer.drawsProgress ? DRAW_MS : logEveryMs
