@@ -77,13 +77,18 @@ test('no page of the API reference has more than 1,500 lines', () => {
   expect(filesBelow('docs/reference/api').filter((page) => textOf(page).split('\n').length > 1_500)).toEqual([])
 })
 
+test('the API reference lists an inherited method only with the type that declares it', () => {
+  const inherited = /^#+ Inherited from\n\n(?!.*constructor)/m
+  expect(filesBelow('docs/reference/api').filter((page) => inherited.test(textOf(page)))).toEqual([])
+})
+
 const GENERATED = /^docs\/reference\/(api\/.*|cli|engines|errors|limits|map-operations|metrics|options|traces)\.md$/
 const WRITTEN = documents.filter((page) => /^docs\/(guide|reference)\//.test(page) && !GENERATED.test(page))
 
 // Words are counted as `wc -w` counts them.
 test.each([
   ['the guides have', 43_999, filesBelow('docs/guide')],
-  ['the guides and the written reference have', 108_000, WRITTEN],
+  ['the guides and the written reference have', 99_999, WRITTEN],
   ['ARCHITECTURE.md has', 1_500, ['ARCHITECTURE.md']],
 ])('%s at most %i words, with code and tables', (_, most, pages) => {
   expect(pages.map(textOf).join(' ').trim().split(/\s+/).length).toBeLessThanOrEqual(most)
