@@ -6,12 +6,16 @@ import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { FirstContact } from '../../src/platform/first-contact.ts'
 import { threadLog } from '../../src/platform/log/process-log.ts'
 
-beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }))
-afterEach(() => void vi.useRealTimers())
+let now = 0
+beforeEach(() => {
+  now = 0
+  vi.spyOn(performance, 'now').mockImplementation(() => now)
+})
+afterEach(() => void vi.restoreAllMocks())
 
 function later(): number {
-  vi.advanceTimersByTime(6000)
-  return performance.now()
+  now += 6000
+  return now
 }
 
 async function codesOf(wait: (contact: FirstContact) => Promise<void>): Promise<string[]> {
