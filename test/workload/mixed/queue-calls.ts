@@ -30,6 +30,7 @@ import {
   keyOf,
   lastingOf,
   mapOf,
+  nameFor,
   queueFor,
   topicFor,
 } from './things.ts'
@@ -235,15 +236,16 @@ type Doings<Handle> = { readonly [Name in keyof CallsOf<Handle>]: (actor: Actor,
 
 /**
  * Generators for the calls on a handler's context. The method `idempotencyKey` is left out, because it only computes a
- * text. So is `signalRun`, which is an `emit` for the engine.
+ * text.
  */
-const CONTEXT: Doings<Omit<HandlerContext, 'idempotencyKey' | 'signalRun'>> = {
+const CONTEXT: Doings<Omit<HandlerContext, 'idempotencyKey'>> = {
   // Use one definition of each queue: handlers run at the same time, so with several definitions the order of the
   // queue's rules would be random.
   emit: (actor, { emit }) => emit(actor.pick(...EVERYTHING.queues), contentOf(actor), actor.some(EMITTED)),
   set: (actor, { set }) => set(mapOf(actor), keyOf(actor), contentOf(actor), actor.some(EXPIRY)),
   delete: (actor, context) => context.delete(mapOf(actor), keyOf(actor)),
   publish: (actor, { publish }) => publish(topicFor(actor), contentOf(actor), { ...actor.some(PUBLISH), key: 'ann' }),
+  signalRun: (actor, { signalRun }) => signalRun('runs', keyOf(actor), nameFor(actor), contentOf(actor)),
   children: async (actor, { children }) => actor.note('the results of its children are', await children()),
   childOutcomes: async (actor, { childOutcomes }) => actor.note('its children have ended', await childOutcomes()),
   result: (actor, { result }) => result(contentOf(actor)),
