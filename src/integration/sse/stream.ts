@@ -131,7 +131,7 @@ export class EventStream implements Follower {
   #add(made: Made, id: string | undefined): Promise<void> | undefined {
     // Ending the stream would bring the client back to the same item for ever.
     if (typeof made !== 'string') this.#report(made.error)
-    else if (made === '') this.#unsentId = id
+    if (typeof made !== 'string' || made === '') this.#unsentId = id
     else {
       if (this.#unwritten === '') queueMicrotask(() => this.#write(''))
       this.#unwritten += id === undefined ? made : `id: ${id}\n${made}`
@@ -174,7 +174,7 @@ export class EventStream implements Follower {
 
   #end(): void {
     this.open()
-    this.#write('')
+    this.#write(this.#unsentId === undefined ? '' : `id: ${this.#unsentId}\n\n`)
     clearInterval(this.#heartbeat)
     this.#over.abort(undefined)
     // A client that reads nothing would keep its server from closing.

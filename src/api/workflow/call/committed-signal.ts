@@ -13,6 +13,7 @@ import { RunValues } from '../history/values.ts'
 import { validSignal } from '../run/checked.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import { checkEngine } from './list.ts'
+import { SIGNAL_HEADER } from './posted.ts'
 
 /** Marks a message in the queue of starts as a signal, and has its name. */
 export const SIGNAL_NAME_HEADER = 'troupe-signal-name'
@@ -36,6 +37,7 @@ export function signalEffect(parts: WorkflowParts, ...[to, id, name, given]: Sig
   const mail = { type: 'signal', signal: { name, value, number: randomId(parts.random) }, isUnchecked: true } as const
   const letter = { workflow: typeof to === 'string' ? to : to.name, key: id, mail }
   // The commits of one sender may be in different shards.
-  const effect = new Post(parts.codec).effectOf(letter, false)
+  const { message, ...send } = new Post(parts.codec).effectOf(letter, false)
+  const effect = { ...send, message: { ...message, headers: { [SIGNAL_HEADER]: '1' } } }
   return { effect: isPromise(valid) ? Promise.resolve(valid).then(() => effect) : effect, bytes: value.length }
 }

@@ -10,7 +10,7 @@ import { NO_OPTIONS } from '../../data/call.ts'
 import { QueueHandle } from '../../message/queue/queue-handle.ts'
 import type { QueueMessage } from '../../message/queue.ts'
 import type { HandlerContext } from '../../message/worker/handler.ts'
-import { isRefusal } from '../definition/define.ts'
+import { isRefusal, startsOf } from '../definition/define.ts'
 import { checkRunId, STARTED_KEEP_MS } from '../definition/limits.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { End } from '../history/changes.ts'
@@ -215,7 +215,7 @@ export class MailWorker {
         message,
       })
     } else if (command.type === 'start' && command.parent === undefined)
-      context.emit(this.#definition.queue, this.#commander.store.values.decode(command.input), {
+      context.emit(startsOf(this.#definition.name), this.#commander.store.values.decode(command.input), {
         key: id,
         priority: command.priority ?? 0,
       })
@@ -224,11 +224,16 @@ export class MailWorker {
 
   /** A signal waits for the start of its run. Otherwise it goes the way of a refused start. */
   async #untaken(id: string, { name, value }: SentSignal, error: unknown, context: HandlerContext): Promise<void> {
-    const { queue, name: workflow } = this.#definition
+    const { name: workflow } = this.#definition
     if (isTroupeError(error, 'NOT_FOUND')) {
-      if (context.attempt < EARLY_ATTEMPTS || (await isStartWaiting(this.#parts, workflow, id))) throw error
+      // The search reads the whole queue of starts, so most attempts do without it.
+      if (context.attempt % EARLY_ATTEMPTS !== 0 || (await isStartWaiting(this.#parts, workflow, id))) throw error
     }
-    context.emit(queue, this.#commander.store.values.decode(value), { key: id, headers: headersOfSignal(name) })
+    // The queue of the definition has its rules for values, which may be what has refused this one.
+    context.emit(startsOf(workflow), this.#commander.store.values.decode(value), {
+      key: id,
+      headers: headersOfSignal(name),
+    })
   }
 
   #failureOf(error: unknown): End {

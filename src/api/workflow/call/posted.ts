@@ -24,7 +24,8 @@ import type { Change } from '../history/run-log.ts'
 import type { RunStore } from '../history/store.ts'
 import { fingerprintOf } from '../history/values.ts'
 
-const SIGNAL_HEADER = 'troupe-signal'
+/** Marks the signals of commits, for which a later signal waits. */
+export const SIGNAL_HEADER = 'troupe-signal'
 const PAUSES: Pauses = { firstMs: 10, longestMs: 250 }
 
 export type Posted = Extract<Command, { type: 'start' | 'signal' }>

@@ -117,3 +117,13 @@ test('a signal for an unknown run starts none, and a redrive delivers its dead l
   await pay(troupe, 'a', '0')
   expect(await stage.result(run)).toEqual([7, 0])
 })
+
+test("a signal whose value breaks the workflow's rules for values becomes a dead letter, and holds up no other", async () => {
+  const strict = defineWorkflow('strict', (run) => run.signal('paid') as Promise<number>, { values: 'json' })
+  const troupe = stage.open(strict)
+  const run = await stage.start(troupe, strict)
+  for (const amount of [10n, 7]) await stage.tell(troupe.transaction((t) => t.signalRun('strict', 'a', 'paid', amount)))
+  await stage.world.pass(10_000)
+  expect(await stage.world.until(all(troupe.queue(strict.queue).peek({ state: 'dead' })))).toMatchObject([{ key: 'a' }])
+  expect(await stage.result(run)).toBe(7)
+})

@@ -112,6 +112,16 @@ test('a client resumes a run on another replica, gets its end, and is then told 
   expect((await follow(run, resumed.lastId)).response.status).toBe(204)
 })
 
+test.each([
+  ['leaves out', () => undefined],
+  ['fails for', () => Promise.reject(new Error('no event'))],
+])('a client is told to stay away also if `toEvent` %s the end of the run', async (_, toEvent) => {
+  const [troupe] = await replicas()
+  const run = await troupe.workflow(chat).startAndSignal('a', 'hello', 'second', 'world')
+  const text = await (await eventsResponse(run, new Request('http://app/'), { toEvent, onError() {} })).text()
+  expect((await follow(run, [...text.matchAll(/^id: (.*)$/gm)].at(-1)?.[1])).response.status).toBe(204)
+})
+
 test('the end of a failed run has no message and no stack', async () => {
   const [troupe] = await replicas()
   const run = await troupe.workflow(chat).startAndSignal('a', 'hello', 'second', 'fail')
