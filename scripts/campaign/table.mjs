@@ -86,6 +86,11 @@ const REAL_NODES = {
     title: 'kills of a leader',
     size: { counts: 'kills', default: 30 },
   },
+  followers: {
+    checks: 'browsers follow entities through a rolling restart, and each ends with the right state',
+    files: ['test/process/followers.test.ts'],
+    size: { counts: 'browsers, ten for each entity', default: 1000, least: 10 },
+  },
   wine: {
     checks: 'all quick tests pass with Node for Windows, under Wine',
     files: ['test/process/system/windows.test.ts'],
