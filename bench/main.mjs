@@ -91,7 +91,8 @@ Modes that measure sizes and failures
 Options
   --workload NAME,…    map.set, map.get linearizable, queue.send, queue.receive+ack, queue.roundtrip, topic.publish,
                        topic.consume and lock, which are the default; map.set eventual, map.get cached, map.increment
-                       (all of one key), transaction (reads and writes two keys in different shards), queue.send keyed
+                       (all of one key), transaction (reads and writes two keys in different shards), queue.send keyed,
+                       map.set feed (its map feeds a topic)
   --inflight 1,64,256  the number of calls in flight
   --seconds 5          the duration of each measurement
   --rounds 1           the number of measurements, of which the median counts
@@ -125,7 +126,7 @@ const WORKLOADS = [
   'lock',
 ]
 /** Older versions cannot run these workloads, so they are no default. */
-const NEWER = ['map.set eventual', 'map.get cached', 'map.increment', 'transaction', 'queue.send keyed']
+const NEWER = ['map.set eventual', 'map.set feed', 'map.get cached', 'map.increment', 'transaction', 'queue.send keyed']
 const EMBEDDED = {
   systems: ['embedded', 'inline', 'disk', 'append'],
   workloads: ['queue.send', 'queue.sendAll'],

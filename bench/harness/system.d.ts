@@ -7,6 +7,7 @@ import type { Site } from './site.mjs'
 export type WorkloadName =
   | 'map.set'
   | 'map.set eventual'
+  | 'map.set feed'
   | 'map.get linearizable'
   | 'map.get cached'
   | 'map.increment'

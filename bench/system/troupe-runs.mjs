@@ -14,6 +14,10 @@ const value = new Uint8Array(VALUE_BYTES)
 /** @type {Record<import('../harness/system.d.ts').WorkloadName, (parts: Parts, inflight: number) => Run | Promise<Run>>} */
 const runs = {
   'map.set': ({ map }) => ({ operation: (worker, sequence) => map.set(keyOf(worker, sequence), value) }),
+  'map.set feed': ({ troupe, fed }) => {
+    const map = troupe.map(fed())
+    return { operation: (worker, sequence) => map.set(keyOf(worker, sequence), value) }
+  },
   'map.set eventual': ({ eventual }) => {
     const map = eventual()
     return { operation: (worker, sequence) => map.set(keyOf(worker, sequence), value) }
@@ -78,6 +82,7 @@ export const workloads = /** @type {import('../harness/system.d.ts').WorkloadNam
  * @property {typeof import('../../src/entry/index.ts').defineMap} defineMap
  * @property {import('../../src/entry/index.ts').TroupeMap<Uint8Array>} map
  * @property {() => { set(key: string, value: Uint8Array): Promise<unknown> }} eventual opens an eventually consistent map
+ * @property {() => import('../../src/entry/index.ts').MapDefinition<unknown>} fed defines a map that feeds a topic
  * @property {(name: string) => import('../../src/entry/index.ts').TroupeQueue<unknown>} queue
  * @property {(name: string) => import('../../src/entry/index.ts').TroupeTopic<unknown>} topic
  * @property {BenchEntity | undefined} entity
@@ -98,6 +103,7 @@ export function runsOf(troupe, { defineMap, defineQueue, defineTopic }, entity) 
     defineMap,
     map: troupe.map(definition),
     eventual: () => troupe.map(defineMap('bench-eventual', { consistency: 'eventual', merge: 'last-writer-wins' })),
+    fed: () => defineMap('bench-fed', { feed: defineTopic('bench-changes', { maxRecords: 100_000 }) }),
     queue: (/** @type {string} */ name) => troupe.queue(defineQueue(name)),
     topic: (/** @type {string} */ name) => troupe.topic(defineTopic(name)),
     entity,

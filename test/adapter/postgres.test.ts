@@ -19,7 +19,6 @@ import { Pgbouncer } from './pgbouncer.ts'
 
 /** Facets that the driver does not have. */
 const LACKED: readonly Lack[] = [
-  'maps.setFeed',
   'eventualMaps',
   'registers',
   'nodes',

@@ -4,7 +4,7 @@ export const MAPS = [
   {
     name: 'send no deletions to the feed of a map that is cleared',
     file: 'native/engine/machine/key-value/key-value.js',
-    find: 'this.feeds.clearing(map, time);',
+    find: 'if (!this.feeds.clears(map.name, time))',
     replace: '',
     seeds: 10,
     options: ['--workload', 'feed'],

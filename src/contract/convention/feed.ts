@@ -1,6 +1,7 @@
 /** The records that the feed of a map sends, which are the same on all engines: see decision 162. */
 
 import { ByteReader, equalBytes, unlessMalformed } from '../../base/binary/bytes.ts'
+import { hashBytes } from '../../base/binary/hash.ts'
 
 /** The header with the kind of change. */
 export const CHANGE_HEADER = 'troupe-change'
@@ -15,6 +16,8 @@ export interface FedChange {
 
 /** The first byte of an entity that has more than a state. `api/entity/state/record.ts` describes the format. */
 export const ENTITY_FORMAT = 16
+/** Begins the `program` of the call that carries a newer shape. No id of a program or a step has a space. */
+export const NEWER_SHAPE = 'shape '
 
 /** Returns the record for a write, if it has one. An entity also changes with its timers, and leaves a marker for a while. */
 export function changeOfWrite(isOfEntities: boolean, value: Uint8Array, former?: Uint8Array): FedChange | undefined {
@@ -29,11 +32,12 @@ export function changeOfRemoval(isOfEntities: boolean, kind: ChangeKind, former:
   return isOfEntities && value.length === 0 ? undefined : { kind, value }
 }
 
-/** Returns the encoded state of a stored entity; empty for a deleted one. */
+/** Returns the encoded state of a stored entity, in its newer shape if it has two; empty for a deleted one. */
 function stateOf(record: Uint8Array): Uint8Array {
   if (record[0] !== ENTITY_FORMAT) return record
   const read = (): Uint8Array => {
-    const reader = new ByteReader(record, 1 + 4)
+    const reader = new ByteReader(record, 1)
+    const version = reader.u32()
     for (let timers = reader.u32(); timers > 0; timers--) {
       reader.skipText()
       reader.u53()
@@ -44,7 +48,13 @@ function stateOf(record: Uint8Array): Uint8Array {
       reader.skipText()
       reader.f64()
     }
-    return reader.blob()
+    const state = reader.blob()
+    while (reader.remaining > 0) {
+      const [program, fingerprint, reply] = [reader.text(), reader.u53(), reader.blob()]
+      const isShape = program.startsWith(NEWER_SHAPE) && (reply[0] ?? ENTITY_FORMAT) < ENTITY_FORMAT
+      if (isShape && Math.floor(fingerprint / 2 ** 20) === hashBytes(state, version)) return reply
+    }
+    return state
   }
   return unlessMalformed(read) ?? record
 }

@@ -263,6 +263,10 @@ export interface FedMap {
   readonly kind: 'queue' | 'topic'
   /** The name of the target. */
   readonly target: string
+  /** See {@link MapFeed}. */
+  readonly isOfEntities: boolean
+  /** Whether the feed still goes through the keys of its map, for `existing` or for a `clear`. */
+  readonly isBusy: boolean
 }
 
 /** Options of {@link Maps.changedKeys}. */

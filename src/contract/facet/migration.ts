@@ -4,6 +4,7 @@ import type { Millis, WallMillis } from '../../base/time.ts'
 import type { QueueRules } from '../model/rules.ts'
 import type { CallOptions, Revision } from './call.ts'
 import type { EndOfChild, IfDead } from './flow.ts'
+import type { MapFeed } from './map.ts'
 import type { DeathReason } from './queue.ts'
 import type { ScheduleStatus } from './schedule.ts'
 import type { NamedTopic, ReadRecord } from './topic.ts'
@@ -33,7 +34,10 @@ export interface MigrationMark {
   readonly note: string
 }
 
-/** A key of a strong map. It has no value if it is absent, has expired, or ends with a lease. */
+/**
+ * A key of a strong map. It has no value if it is absent, has expired, or ends with a lease. But a feed has yet to send the
+ * end of such a key: in its map, the key has a `ttl` of 1 until the engine removes it.
+ */
 export interface MovedKey extends Place {
   readonly type: 'key'
   readonly value: Uint8Array | undefined
@@ -157,6 +161,8 @@ export type MovedItem =
     }
   /** Deletes a map, a queue with its schedules, or a topic with its groups, whoever still listens to them. */
   | { readonly type: 'drop'; readonly kind: 'map' | 'queue' | 'topic'; readonly name: string }
+  /** Sets or removes the feed of a map. It sends nothing for the items of a migration. */
+  | { readonly type: 'feed'; readonly map: string; readonly feed: MapFeed | undefined }
   /** Deletes all locks, leases and keys of leases. */
   | { readonly type: 'unlock' }
   /** Makes all later revisions, fencing tokens and numbers of messages higher than this number. */

@@ -78,7 +78,7 @@ export const FEED_CASES: readonly Case[] = casesOf({
     await scene.set('brief', '2', { ttl: 1 })
     await scene.sleep(200)
     await scene.set('large', 'x'.repeat(20))
-    await scene.driver.expiry.trim(scene.name, { bytes: 10 }, {})
+    while ((await scene.driver.expiry.trim(scene.name, { bytes: 10 }, {})) > 0);
     const large = `set ${'x'.repeat(20)}; evicted ${'x'.repeat(20)}; `
     await scene.checkSent({ brief: 'set 1; expired 1; set 2; expired 2; ', large })
   },
@@ -93,7 +93,7 @@ export const FEED_CASES: readonly Case[] = casesOf({
     const sent = Object.fromEntries(keys.map((key) => [key, `set ${key}; `]))
     await scene.checkSent(sent)
     const listed = async (): Promise<unknown> => (await driver.maps.feeds({})).filter((feed) => feed.name === name)
-    checkEqual(await listed(), [{ name, kind: 'topic', target: name }], 'the feeds')
+    checkEqual(await listed(), [{ name, kind: 'topic', target: name, isOfEntities: false, isBusy: false }], 'the feeds')
     await driver.maps.setFeed(name, undefined, {})
     await scene.set('k0', 'unseen')
     checkEqual(await listed(), [], 'the feeds after the removal')

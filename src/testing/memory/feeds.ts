@@ -23,7 +23,13 @@ export class MemoryFeeds {
   readonly #feeds = new Map<string, MapFeed>()
 
   get all(): FedMap[] {
-    const all = Array.from(this.#feeds, ([name, { to }]) => ({ name, kind: to.kind, target: to.name }))
+    const all = Array.from(this.#feeds, ([name, { to, isOfEntities }]) => ({
+      name,
+      kind: to.kind,
+      target: to.name,
+      isOfEntities,
+      isBusy: false,
+    }))
     return all.sort((one, other) => compareKeys(one.name, other.name))
   }
 

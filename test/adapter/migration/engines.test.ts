@@ -71,6 +71,32 @@ describe.skipIf(Postgres.programs() === undefined)(
       ['troupe', 'postgres'],
       ['postgres', 'troupe'],
     ])('from %s to %s', (from, to) => {
+      test('feeds move, and send each change and each end of a key once, also during the switch', async () => {
+        const { source, target, before } = await pair(from, to)
+        const changes = defineTopic('changes', { partitions: 3 })
+        const fed = defineMap('users', { feed: changes })
+        await before.map(defineMap('stock', { feed: pages })).set('tea', 1)
+        await (await before.lease({ ttl: DAY })).set(fed, 'online', 0)
+        const keys = Array.from({ length: 600 }, (_, at) => `k${at}`)
+        await Promise.all(keys.map((key, at) => before.map(fed).set(key, 0, { ...LONG_TIMEOUT, ttl: 1 + 10 * at })))
+        await before.map(fed).set('ann', 1)
+
+        await move(source, target)
+        const after = await target.open()
+        await after.map(users).set('ann', 2)
+        await after.map(defineMap('stock')).set('tea', 2)
+        expect(await take(after, pages, 2)).toEqual([1, 2])
+        const sent: Record<string, string> = {}
+        const wanted = Object.fromEntries([...keys, 'online'].map((key) => [key, 'set 0, expired 0, ']))
+        const read = async (): Promise<void> => {
+          for await (const { records } of after.topic(changes).subscribe({ from: 'earliest' }))
+            for (const { key, headers, value } of records)
+              sent[key] = `${sent[key] ?? ''}${headers['troupe-change']} ${value}, `
+        }
+        read().catch(() => {})
+        await expect.poll(() => sent, LONG_TIMEOUT).toEqual({ ...wanted, ann: 'set 1, set 2, ' })
+      })
+
       test('keys keep their values and ends, revisions and tokens grow, and the source is barred', async () => {
         const { source, target, before } = await pair(from, to)
         const values = { 'a\0b': new Map([[1n, new Date(5)]]), '🙂': new Uint8Array(1_000_000), é: null }

@@ -29,6 +29,7 @@ export class PostgresNotifier {
   readonly #poll: PostgresPoll
   readonly #id = newId().toString(36)
   readonly #wakeups = new Map<string, Set<Wakeup>>()
+  readonly #followers = new Map<string, (() => void) | undefined>()
   #unsent = new Set<string>()
   #isSending = false
   /** Whether other processes listen for notifications. */
@@ -100,9 +101,15 @@ export class PostgresNotifier {
     this.#poll.add({ everyMs: () => ROUND_MS, inquire: () => ({ questions, answered }) })
   }
 
+  /** Sets the function that is called whenever this process itself notifies a topic. */
+  follow(topic: string, follower: (() => void) | undefined): void {
+    this.#followers.set(topic, follower)
+  }
+
   /** Wakes the loops of a topic, here and in other processes. Call this after the change is committed. */
   notify(topic: string): void {
     this.#notifyHere(topic)
+    this.#followers.get(topic)?.()
     if (!this.#hasOthers) return
     this.#unsent.add(topic)
     if (!this.#isSending) void this.#sendUnsent()
@@ -192,4 +199,12 @@ export function topicOf(
   name: string,
 ): string {
   return `${kind} ${name.replaceAll('\0', '')}`.slice(0, TOPIC_LENGTH)
+}
+
+/** The topic of notifications for subscriptions to patterns, which cannot know the names of their topics. */
+export const ANY_TOPIC: string = topicOf('topic', '>')
+
+/** Returns the topics of the notifications about new records of a topic. */
+export function noticesOf(topic: string): readonly string[] {
+  return [topicOf('topic', topic), ANY_TOPIC]
 }

@@ -6,7 +6,9 @@ import { orAborted } from '../../../call/pause.ts'
 import type {
   Absent,
   CallOptions,
+  FedMap,
   KeyRange,
+  MapFeed,
   MapSize,
   Maps,
   Place,
@@ -22,6 +24,7 @@ import type { Statement } from '../connection/database.ts'
 import { bytesOf, textOf } from '../connection/encoding.ts'
 import { causeOf } from '../connection/failure.ts'
 import { topicOf } from '../connection/notifier.ts'
+import { listFeeds, setFeed } from '../part/feeds.ts'
 import type { PostgresParts } from '../part/parts.ts'
 import type { PostgresWrites } from '../write/writes.ts'
 import { END_OF_MAP, type KeyPages, keyPages, readKeyPage } from './key-pages.ts'
@@ -111,6 +114,14 @@ export class PostgresMaps implements Maps {
     })
     this.#parts.notifier.notify(topicOf('map', map))
     return Number(required(answer, 'a count').count)
+  }
+
+  setFeed(map: string, feed: MapFeed | undefined, options: CallOptions): Promise<void> {
+    return setFeed(this.#parts, map, feed, options)
+  }
+
+  feeds(options: CallOptions): Promise<readonly FedMap[]> {
+    return listFeeds(this.#parts.database, options)
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry> {

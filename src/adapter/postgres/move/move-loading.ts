@@ -9,6 +9,7 @@ import { ScheduleTimes } from '../../../contract/convention/schedule.ts'
 import { newGroup } from '../../shared/group/state.ts'
 import type { Database, Values } from '../connection/database.ts'
 import { bytesArray, bytesOf, newId, numbersArray } from '../connection/encoding.ts'
+import { feedValues } from '../part/feeds.ts'
 import { rowOf } from '../part/queue-rules.ts'
 import { rulesText } from '../part/topic-rules.ts'
 import { NEVER } from '../schema/queues.ts'
@@ -69,6 +70,8 @@ export class Loading {
         ])
       case 'drop':
         return this.#run('erase', [item.kind, item.name])
+      case 'feed':
+        return this.#run('set_feed', feedValues(item.map, item.feed))
       case 'unlock':
         return this.#run('erase', ['locks', ''])
       case 'floor':

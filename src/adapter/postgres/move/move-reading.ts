@@ -16,7 +16,8 @@ import { WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
 import { messageId } from '../../../contract/convention/message.ts'
 import type { Database, Statement } from '../connection/database.ts'
 import { bytesArray, bytesOf, numbersArray, textOf } from '../connection/encoding.ts'
-import { END_OF_MAP, keyPages, readKeyPage } from '../map/key-pages.ts'
+import { END_OF_MAP, type KeyPages, keyPages, readKeyPage } from '../map/key-pages.ts'
+import { listFeeds } from '../part/feeds.ts'
 import { CHILD_COLUMNS, type ChildRow, endOf } from '../queue/flows.ts'
 import { CARRIED } from '../schema/locks.ts'
 import { NEVER } from '../schema/queues.ts'
@@ -33,14 +34,17 @@ const paged = (query: string, order: string, most = `${PAGE_ROWS}`): Statement =
     FROM (${query} ORDER BY ${order} LIMIT ${most}) found
   ) page WHERE before < ${PAGE_BYTES} ORDER BY ${order}`)
 
-const KEY_COLUMNS = 'e.key, e.value, e.revision, (e.expires_at - (SELECT @.clock()))::float8 AS ttl'
+const KEY_COLUMNS =
+  'e.key, e.value, e.revision, (CASE WHEN e.lease IS NULL THEN e.expires_at - (SELECT @.clock()) ELSE 0 END)::float8 AS ttl'
 const IS_KEPT = 'e.lease IS NULL AND (e.expires_at IS NULL OR e.expires_at > (SELECT @.clock()))'
-const KEYS = keyPages('ASC', IS_KEPT, (rows) =>
-  paged(`SELECT ${KEY_COLUMNS}, octet_length(value) AS size FROM ${rows}`, 'key', '$4'),
-)
+const pagesIf = (condition: string): KeyPages =>
+  keyPages('ASC', condition, (rows) =>
+    paged(`SELECT ${KEY_COLUMNS}, octet_length(value) AS size FROM ${rows}`, 'key', '$4'),
+  )
+const [KEYS, FED_KEYS] = [pagesIf(IS_KEPT), pagesIf('true')]
 const FIND = reading(`SELECT g.at::int, e.* FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY g(map, key, at),
   LATERAL (SELECT ${KEY_COLUMNS} FROM @.entries e
-    WHERE e.map = g.map AND e.key = @.stored_key(g.map, g.key) AND ${IS_KEPT} OFFSET 0) e`)
+    WHERE e.map = g.map AND e.key = @.stored_key(g.map, g.key) AND (${IS_KEPT} OR g.map = ANY ($3)) OFFSET 0) e`)
 
 const CHANGES = reading(`SELECT * FROM @.changes_since($1, ${PAGE_ROWS})`)
 
@@ -90,8 +94,9 @@ interface KeyRow {
 }
 
 export async function* keysOf(database: Database, map: string, call: CallOptions): AsyncGenerator<MovedKey[]> {
+  const pages = (await listFeeds(database, call)).some(({ name }) => name === map) ? FED_KEYS : KEYS
   for (let from: Uint8Array = new Uint8Array(0); ;) {
-    const rows = await readKeyPage<KeyRow>(database, KEYS, [map, from, END_OF_MAP, PAGE_ROWS], call)
+    const rows = await readKeyPage<KeyRow>(database, pages, [map, from, END_OF_MAP, PAGE_ROWS], call)
     const last = rows.at(-1)
     if (last === undefined) return
     yield rows.map((row) => movedKey(database, { map, key: textOf(row.key) }, row))
@@ -100,7 +105,8 @@ export async function* keysOf(database: Database, map: string, call: CallOptions
 }
 
 export async function findKeys(database: Database, places: readonly Place[], call: CallOptions): Promise<MovedKey[]> {
-  const asked = [places.map(({ map }) => map), bytesArray(places.map(({ key }) => bytesOf(key)))]
+  const fed = (await listFeeds(database, call)).map(({ name }) => name)
+  const asked = [places.map(({ map }) => map), bytesArray(places.map(({ key }) => bytesOf(key))), fed]
   const rows = await database.query<KeyRow & { at: number }>(call, FIND, asked)
   const found = new Map(rows.map((row) => [row.at - 1, row]))
   return places.map((place, at) => movedKey(database, place, found.get(at)))

@@ -9,6 +9,7 @@ import { topicOf } from '../connection/notifier.ts'
 import { type Question, ROUND_MS } from '../connection/poll.ts'
 import { REMOVAL_LEASES } from '../schema/locks.ts'
 import { REMOVAL_KEYS } from '../schema/maps.ts'
+import { FED, relayRecords, sendExisting } from './feeds.ts'
 import type { PostgresParts } from './parts.ts'
 
 /** How often a program deletes the rows of consumers and members that are gone. */
@@ -42,10 +43,11 @@ export function keepUp(parts: PostgresParts, historyMs: Millis): () => Promise<u
   const { closing } = database.calls
   const { clock } = REAL_TIME
   const starters: (() => Promise<void>)[] = []
-  const whenDue = (questions: () => readonly Question[], step: Step): void => {
+  const whenDue = (questions: () => readonly Question[], step: Step): (() => Promise<void>) => {
     const start = starterOf(step, closing)
     starters.push(start)
     poll.watch(questions, () => void start())
+    return start
   }
   let cleanedAt = clock.now()
   notifier.followOthers()
@@ -75,30 +77,42 @@ export function keepUp(parts: PostgresParts, historyMs: Millis): () => Promise<u
     // If several programs remove the same keys, only the fastest one goes on.
     async () => (await removeExpired(parts)) > REMOVAL_KEYS / 2,
   )
+  whenDue(
+    () => [{ kind: 'unfedKeys' }],
+    () => sendExisting(parts),
+  )
+  const relay = whenDue(
+    () => [{ kind: 'fedRecords' }],
+    () => relayRecords(parts),
+  )
+  notifier.follow(FED, () => void relay())
   const stop = repeat(REAL_TIME, ROUND_MS, async () => {
     await caches.report(closing).catch(() => {})
     return ROUND_MS
   })
   if (closing.aborted) stop()
   closing.addEventListener('abort', stop)
-  return lazy(() => Promise.all(starters.map((start) => start())))
+  return lazy(() => Promise.all(starters.map((start) => start())).then(relay))
 }
 
 /** Does a part of some work, and resolves with whether the next part should follow at once. */
 type Step = () => Promise<boolean>
 
-/** Returns a function that starts the work, unless it is under way. */
+/** Returns a function that starts the work. If that is under way, one more step follows. */
 function starterOf(step: Step, closing: AbortSignal): () => Promise<void> {
   let working: Promise<void> | undefined
+  let isWanted = false
   const work = async (): Promise<void> => {
     try {
-      while (await step()) await pause(REAL_TIME, REMOVAL_GAP_MS, closing)
+      for (isWanted = false; (await step()) || isWanted; isWanted = false)
+        await pause(REAL_TIME, REMOVAL_GAP_MS, closing)
     } catch {
       // Ignore a failure, because the next poll finds the work again.
     }
     working = undefined
   }
   return async () => {
+    isWanted = true
     if (!closing.aborted) working ??= work()
     await working
   }

@@ -33,7 +33,7 @@ BEGIN
   ) claims WHERE strpos(map, 'troupe/workflow/step@') > 0 AND EXISTS (SELECT FROM @.marks WHERE state = 'frozen');
 END $$;
 
--- Finishes the sends into frozen queues, because other engines have no undecided messages.
+-- Finishes the sends into frozen queues, because other engines have no undecided messages. Feeds reach frozen topics.
 CREATE OR REPLACE FUNCTION @.decide_frozen() RETURNS void ${PLPGSQL} AS $$
 DECLARE
   each record;
@@ -44,6 +44,9 @@ BEGIN
   LOOP
     WHILE NOT @.try_rows(ARRAY[each.queue], ARRAY[each.id], NULL, '0') LOOP END LOOP;
     PERFORM @.decide(each.queue, each.id);
+  END LOOP;
+  WHILE EXISTS (SELECT FROM @.fed, @.marks WHERE state = 'frozen' AND subject IN ('engine', 'topic ' || topic)) LOOP
+    PERFORM @.relay();
   END LOOP;
 END $$;
 

@@ -1,5 +1,6 @@
 /** Contains the SQL that reads, writes and removes the keys of maps. */
 
+import { feedIf } from './feeds.ts'
 import { among, PLANNED, PLPGSQL } from './sql.ts'
 
 /** The most expired keys that one round removes. Writers of these keys wait meanwhile. */
@@ -13,6 +14,22 @@ const FIND_KEYS = `RETURN QUERY SELECT g.at, e.value, e.revision, (e.expires_at 
     EXISTS (SELECT FROM @.caches c WHERE c.map = g.map OFFSET 0)
   FROM unnest(in_maps, in_keys) WITH ORDINALITY g(map, key, at),
     LATERAL (SELECT * FROM @.entries WHERE map = g.map AND key = @.stored_key(g.map, g.key) OFFSET 0) e;`
+
+/** Decides the writes of the function `write`. */
+const WRITTEN = `WITH given AS (
+    SELECT g.at, g.key, g.value, g.condition, e.revision AS present
+    FROM unnest(in_keys, in_values, in_conditions) WITH ORDINALITY g(key, value, condition, at)
+    -- Without 'OFFSET 0', a plan that was made for a small table reads the whole map for each key.
+    LEFT JOIN LATERAL (
+      SELECT revision FROM @.entries
+      WHERE map = in_map AND key = @.stored_key(in_map, g.key) AND (expires_at IS NULL OR expires_at > moment) OFFSET 0
+    ) e ON true
+  ), written AS MATERIALIZED (
+    SELECT at, key, value, present, CASE
+      WHEN (condition IS NULL OR condition = coalesce(present, 0)) AND (value IS NOT NULL OR present IS NOT NULL)
+      THEN first + at - 1
+    END AS revision FROM given
+  )`
 
 /**
  * A statement holds the locks of its keys until it is committed. So transactions are strictly serializable, and the
@@ -78,21 +95,9 @@ BEGIN
   PERFORM @.lock_keys(ARRAY[in_map], in_keys);
   moment := @.clock();
   first := @.draw(cardinality(in_keys));
+  ${feedIf('ARRAY[in_map]', `@.feed(ARRAY[in_map], array_agg(key), array_agg(value), moment, 'delete') FROM (${WRITTEN} TABLE written) w WHERE revision IS NOT NULL`)}
   RETURN QUERY
-  WITH given AS (
-    SELECT g.at, g.key, g.value, g.condition, e.revision AS present
-    FROM unnest(in_keys, in_values, in_conditions) WITH ORDINALITY g(key, value, condition, at)
-    -- Without 'OFFSET 0', a plan that was made for a small table reads the whole map for each key.
-    LEFT JOIN LATERAL (
-      SELECT revision FROM @.entries
-      WHERE map = in_map AND key = @.stored_key(in_map, g.key) AND (expires_at IS NULL OR expires_at > moment) OFFSET 0
-    ) e ON true
-  ), written AS MATERIALIZED (
-    SELECT at, key, value, present, CASE
-      WHEN (condition IS NULL OR condition = coalesce(present, 0)) AND (value IS NOT NULL OR present IS NOT NULL)
-      THEN first + at - 1
-    END AS revision FROM given
-  ), stored AS (
+  ${WRITTEN}, stored AS (
     INSERT INTO @.entries SELECT in_map, key, value, revision, in_lease FROM written
     WHERE revision IS NOT NULL AND value IS NOT NULL
     ON CONFLICT (map, key) DO UPDATE
@@ -111,6 +116,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @.store(maps text[], keys bytea[], in_values bytea[], revisions bigint[], ends bigint[], moment bigint)
 RETURNS void ${PLANNED} AS $$
 BEGIN
+  ${feedIf('maps', "@.feed(maps, keys, in_values, moment, 'delete')")}
   WITH given AS (
     SELECT * FROM unnest(maps, keys, in_values, revisions, ends) g(map, key, value, revision, expires_at)
   ), latest AS (
@@ -243,6 +249,8 @@ BEGIN
   IF NOT FOUND THEN RETURN; END IF;
   moment := @.clock();
   first := @.draw((SELECT count(*)::int FROM @.entries WHERE lease = ANY (leases)));
+  PERFORM @.feed(array_agg(map), array_agg(key), NULL, moment, 'delete') FROM @.entries JOIN @.feeds USING (map)
+  WHERE lease = ANY (leases) HAVING count(*) > 0;
   WITH deleted AS (DELETE FROM @.entries WHERE lease = ANY (leases) RETURNING map, coalesce(long_key, key) AS key, expires_at)
   INSERT INTO @.changes SELECT map, first + row_number() OVER () - 1, key, NULL, moment, coalesce(expires_at <= moment, false)
   FROM deleted;
@@ -261,6 +269,7 @@ BEGIN
   END IF;
   PERFORM @.lock_map(in_map);
   moment := @.clock();
+  ${feedIf('ARRAY[in_map]', "@.feed(ARRAY[in_map], array_agg(key), NULL, moment, 'delete') FROM @.entries WHERE map = in_map GROUP BY hashtext(key::text) & 63")}
   WITH deleted AS (
     DELETE FROM @.entries WHERE map = in_map
     RETURNING coalesce(long_key, key) AS key, coalesce(expires_at <= moment, false) AS is_expired
@@ -279,6 +288,7 @@ DECLARE
   first bigint := @.draw(cardinality(in_keys));
   gone bigint;
 BEGIN
+  ${feedIf('ARRAY[in_map]', "@.feed(ARRAY[in_map], in_keys, NULL, moment, 'evicted')")}
   WITH deleted AS (DELETE FROM @.entries WHERE ${withKeys('@.entries', 'in_keys')} RETURNING coalesce(long_key, key) AS key)
   INSERT INTO @.changes SELECT in_map, first + row_number() OVER () - 1, key, NULL, moment, true FROM deleted;
   GET DIAGNOSTICS gone = ROW_COUNT;

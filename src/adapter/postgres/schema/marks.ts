@@ -5,6 +5,7 @@ import { PLPGSQL } from './sql.ts'
 /** The tables whose writes a mark bars. */
 export const BARRED_TABLES: readonly string[] = [
   'entries',
+  'feeds',
   'messages',
   'queues',
   'schedules',

@@ -28,6 +28,8 @@ export type QuestionKind =
   | 'endedLeases'
   | 'oldRows'
   | 'expiredKeys'
+  | 'fedRecords'
+  | 'unfedKeys'
   | 'untendedTopics'
   | 'untendedQueues'
   | 'standby'
@@ -105,6 +107,8 @@ const ANSWERS: Readonly<Record<QuestionKind, string>> = {
     OR ${has(`@.caches WHERE trimmed_at < moment - ${IDLE_MS}`)} OR ${has('@.guards WHERE ends < moment')}
     OR EXISTS (SELECT FROM @.tallies ORDER BY queue OFFSET ${MOST_TALLIES}) OR ${MAY_REFUSE}`),
   expiredKeys: dueIf('(SELECT min(expires_at) FROM @.entries) <= moment'),
+  fedRecords: dueIf('(SELECT min(number) FROM @.fed) IS NOT NULL'),
+  unfedKeys: dueIf(has('@.feeds WHERE next_key IS NOT NULL')),
   untendedTopics: dueIf(
     '(SELECT min(due_at) FROM @.partitions) <= moment OR (SELECT min(expires_at) FROM @.topic_groups) < moment',
   ),

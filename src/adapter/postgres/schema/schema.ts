@@ -12,6 +12,7 @@ import { DEAD_LETTERS } from './dead-letters.ts'
 import { DELIVERY } from './delivery.ts'
 import { DUPLICATES } from './duplicates.ts'
 import { ERAS } from './eras.ts'
+import { FEEDS } from './feeds.ts'
 import { FLOWS } from './flows.ts'
 import { FORMER_DRIVERS } from './former-drivers.ts'
 import { LOADING } from './loading.ts'
@@ -54,6 +55,7 @@ export const SUBJECTS: readonly string[] = [
   TOPIC_RETENTION,
   QUEUES,
   SENDING,
+  FEEDS,
   DUPLICATES,
   DELIVERY,
   SETTLING,

@@ -11,7 +11,7 @@ export const PAYLOAD_LIMIT_BYTES: number = 64 * 1024 * 1024
 /** With this in the place of a fencing token, `send` ignores the limit of its queue. */
 const ADMITTED = 0
 /** With this one, it also ignores the limit of the key. */
-const KEY_ADMITTED = -1
+export const KEY_ADMITTED = -1
 
 /**
  * Returns the SQL that sends one of the messages. A queue with room for the first one takes all, or else a commit with

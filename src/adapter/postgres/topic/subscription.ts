@@ -8,11 +8,10 @@ import { topicDeleted } from '../../shared/errors.ts'
 import { REAL_TIME } from '../../shared/time.ts'
 import type { Wakeup } from '../../shared/wakeup.ts'
 import { denialRetry } from '../../shared/warning.ts'
-import { topicOf } from '../connection/notifier.ts'
+import { ANY_TOPIC, topicOf } from '../connection/notifier.ts'
 import type { Question } from '../connection/poll.ts'
 import type { PostgresParts } from '../part/parts.ts'
 import { SUM_LIMIT } from '../schema/poll.ts'
-import { ANY_TOPIC } from '../write/publishing.ts'
 import { type Bounds, type Cursor, cursorAt, openCursors, type Page, readBounds, readPages } from './pages.ts'
 
 /** The least pause of a pattern that has found nothing. The records of all topics wake it. */

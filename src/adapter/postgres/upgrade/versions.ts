@@ -86,7 +86,7 @@ export const LATER_VERSIONS: readonly Version[] = [
   },
   // The functions delete nothing because of a rule that was omitted. Drivers before 0.4.0 lose theirs.
   {
-    adds: 'key_locks',
+    adds: 'key_locks feeds fed',
     changes: {
       holds: 'CREATE INDEX holds_line ON @.holds (@.short(name), ((token IS NULL)::int), place);',
       rates: 'ALTER TABLE @.rates ADD long_key bytea;',

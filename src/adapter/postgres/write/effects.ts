@@ -2,11 +2,11 @@
 
 import type { Effect, OutgoingMessage, TransactionEffect } from '../../../contract/contract.ts'
 import type { Values } from '../connection/database.ts'
-import { topicOf } from '../connection/notifier.ts'
+import { noticesOf, topicOf } from '../connection/notifier.ts'
 import { claimsIds } from '../part/busy-rows.ts'
 import { passesLine } from '../part/line.ts'
 import type { PostgresParts } from '../part/parts.ts'
-import { noticesOf, type PlacedRecord, placed, recordColumns } from './publishing.ts'
+import { type PlacedRecord, placed, recordColumns } from './publishing.ts'
 import { columnsOf, storable } from './sending.ts'
 import { type KeyCall, keyColumns } from './writes.ts'
 

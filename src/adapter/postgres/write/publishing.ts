@@ -11,7 +11,7 @@ import { REAL_TIME } from '../../shared/time.ts'
 import { PostgresBatches } from '../connection/batches.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { bytesArray, bytesOf, numbersArray, type StoredValues } from '../connection/encoding.ts'
-import { topicOf } from '../connection/notifier.ts'
+import { noticesOf } from '../connection/notifier.ts'
 import type { PostgresParts } from '../part/parts.ts'
 import { rulesText, topicRefusalOf } from '../part/topic-rules.ts'
 import type { OwnTransaction } from '../within/own-transaction.ts'
@@ -22,8 +22,6 @@ const PUBLISH: Statement = {
   isWrite: true,
   isPrepared: true,
 }
-/** The topic of notifications for subscriptions to patterns, which cannot know the names of their topics. */
-export const ANY_TOPIC: string = topicOf('topic', '>')
 
 /** A record in the form that the tables have. */
 export interface PlacedRecord extends OutgoingRecord {
@@ -104,11 +102,6 @@ function refuseOffset(): never {
     'UNSUPPORTED',
     'a record gets its offset when your transaction commits: use the offsets of the records that you read',
   )
-}
-
-/** Returns the topics of the notifications about new records of a topic. */
-export function noticesOf(topic: string): readonly string[] {
-  return [topicOf('topic', topic), ANY_TOPIC]
 }
 
 /**

@@ -4,13 +4,13 @@ import { required } from '../../../base/assert.ts'
 import type { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Fence, Place, WriteOptions } from '../../../contract/contract.ts'
-import { fenced, wrongRevision } from '../../../contract/errors.ts'
+import { fenced, queueFull, wrongRevision } from '../../../contract/errors.ts'
 import { leaseEnded } from '../../shared/errors.ts'
 import { WriteOrder } from '../../shared/write-order.ts'
 import { PostgresBatches, type StatementRules } from '../connection/batches.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { bytesArray, bytesOf, numbersArray } from '../connection/encoding.ts'
-import { heldKeys } from '../connection/failure.ts'
+import { causeOf, heldKeys } from '../connection/failure.ts'
 import { topicOf } from '../connection/notifier.ts'
 import { passesLine, type Ticket } from '../part/line.ts'
 import type { Recorded } from '../part/outcomes.ts'
@@ -144,8 +144,18 @@ export class PostgresWrites {
       .attempt<Applied & { readonly at: bigint }>(statement, all, signal)
       .catch((error: unknown) => {
         for (const at of heldKeys(error) ?? []) required(writes[at], 'a held write').isHeld = true
-        throw error
+        const { code, message = '' } = causeOf(error)
+        if (code !== 'TFULL') throw error
+        return queueFull(message)
       })
+    if (!Array.isArray(rows)) {
+      // The target of the map's feed is full, which refuses only sets.
+      const passing = writes.filter(
+        ({ kind, value }) => value === undefined && ['write', 'swap', 'guard'].includes(kind),
+      )
+      const passed = passing.length === 0 ? [] : await this.#send(map, passing, signal)
+      return writes.map((write) => passed[passing.indexOf(write)] ?? rows)
+    }
     if (ticket !== undefined) ticket.isOver = true
     if (rows.some(({ revision }) => revision !== null)) notifier.notify(topicOf('map', map))
     if (rows.length === 0) return writes.map(() => (fence === undefined ? leaseEnded() : fenced(fence)))

@@ -57,8 +57,8 @@ export class Definitions {
   }
   /** The definitions whose comparison has not ended. */
   readonly #open = new Set<KnownMap>()
-  /** The feeds that this program has named, each with the name of its map. Each counts once, so that two do not take turns. */
-  readonly #feeds = new Set<string>()
+  /** The last feed that this program has named for each map. Each definition counts once, so that two do not take turns. */
+  readonly #feeds = new Map<string, string>()
   readonly #fed = new WeakSet<UsedDefinition>()
   #left = MOST_MAPS
   #isRunning = false
@@ -95,10 +95,10 @@ export class Definitions {
   /** The engine gets the feed also if this program never calls the map. A call would repeat a failure. */
   #feed(definition: UsedDefinition): void {
     const { name, feed } = definition
-    const text = JSON.stringify([name, feed])
+    const text = JSON.stringify(feed)
     this.#fed.add(definition)
-    if (this.#feeds.has(text)) return
-    this.#feeds.add(text)
+    if (this.#feeds.get(name) === text) return
+    this.#feeds.set(name, text)
     const map = knownMap(definition)
     const gate = new Gate(map, this.#ports, feed)
     if (!this.#seen.strong.has(name) && this.#left > 0) this.#compareLater(map)

@@ -2,7 +2,7 @@
 
 import { badArgument, checkFlag, refuseUnknownOptions } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
-import type { CallOptions, MapFeed } from '../../../contract/contract.ts'
+import type { CallOptions, FedMap, MapFeed } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 
 /** The definition of a topic or a queue. */
@@ -42,6 +42,15 @@ export function checkedFeed({ feed }: FeedOption, isOfEntities = false): Feeding
   if (to?.kind !== 'topic' && to?.kind !== 'queue')
     throw badArgument('feed', 'the definition of a topic or a queue, `{ to, existing }`, or false', to)
   const { kind, name, rules } = to as MapFeed['to']
+  if (
+    rules !== undefined &&
+    'overflow' in rules &&
+    (rules.overflow === 'drop-oldest' || Number.isFinite(rules.keyLimit))
+  )
+    throw new TroupeError(
+      'UNSUPPORTED',
+      `the queue '${name}' would drop the records of a feed, or let one key stop the others: leave out \`overflow: 'drop-oldest'\` and \`perKey.limit\``,
+    )
   return { feed: { to: { kind, name, rules } as MapFeed['to'], existing, isOfEntities } }
 }
 
@@ -61,4 +70,16 @@ export async function storeFeed(
     throw noFeed(`${engine}, the map '${map}'`, 'publish its changes in a transaction')
   }
   await driver.maps.setFeed?.(map, feed || undefined, options)
+}
+
+/** Returns a feed of this engine as another map or engine can take it over. Rejects while it cannot move. */
+export async function movedFeed({ topicAdmin }: CompleteDriver, fed: FedMap, call: CallOptions): Promise<MapFeed> {
+  const { name, kind, target, isOfEntities } = fed
+  const topic = kind === 'topic' ? (await topicAdmin.topics(call)).find((each) => each.name === target) : undefined
+  const to = kind === 'queue' ? { kind, name: target, rules: undefined } : topic && { kind, ...topic }
+  if (to !== undefined && !fed.isBusy) return { to, existing: false, isOfEntities }
+  const cause = to
+    ? 'still sends keys that existed or were cleared: let its target take them'
+    : 'has lost its topic: remove it with `feed: false`'
+  throw new TroupeError('CONFLICT', `the feed of the map '${name}' ${cause}, and try again`)
 }

@@ -7,7 +7,6 @@ import {
   directoryName,
   HASH_RANGE_PLACEMENT,
   hashRangedName,
-  isRanged,
   RANGE_PLACEMENT,
   rangedName,
 } from '../../../base/key/ranged-name.ts'
@@ -229,7 +228,9 @@ export function defineMap(name: string, given: object = {}): object {
   checkChoice('consistency', consistency, ['strong', 'eventual'])
   if (onPartition !== undefined) checkChoice('onPartition', onPartition, ['refuse', 'read-stale'])
   checkSchema(`map '${name}'`, schema)
-  checkFeedable(name, options)
+  // Such a map has no log that could order its changes.
+  if (options.feed && (options.consensus !== undefined || consistency === 'eventual'))
+    throw noFeed(`the map '${name}'`, 'leave out `consensus` and `consistency`')
   if (options.consensus !== undefined) return paxosDefinition(name, options)
   if (consistency === 'eventual') {
     if (placement !== undefined)
@@ -261,14 +262,6 @@ export function defineMap(name: string, given: object = {}): object {
     ...cacheOf(options.cache),
     ...checkedFeed(options),
   }
-}
-
-/** Only a key that stays in one log keeps the order of its changes. */
-function checkFeedable(name: string, { feed, consensus, consistency, sharding = 'hash', placement }: AnyOptions): void {
-  if (!feed) return
-  const isHashed = sharding === 'hash' && !isRanged(fullName(name, sharding, placement))
-  if (consensus === undefined && consistency !== 'eventual' && isHashed) return
-  throw noFeed(`the map '${name}'`, 'leave out `consensus`, `consistency` and `sharding`')
 }
 
 function fullName(name: string, sharding: Sharding, placement: string | undefined): string {

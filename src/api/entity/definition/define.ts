@@ -162,7 +162,8 @@ export function defineEntity<
     onTimerFailed,
     idle: idleMs,
     ...checkedValues(options),
-    ...checkedFeed(options, true),
+    // An engine cannot apply events, so an earlier feed would send what no consumer can read.
+    ...checkedFeed(apply === undefined ? options : { feed: false }, true),
   }
 }
 

@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { hashBytes } from '../../../base/binary/hash.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
-import { ENTITY_FORMAT } from '../../../contract/convention/feed.ts'
+import { ENTITY_FORMAT as FORMAT, NEWER_SHAPE as NEWER } from '../../../contract/convention/feed.ts'
 
 export interface StoredTimer {
   /** A number that distinguishes this timer from earlier ones with the same name. */
@@ -56,11 +56,7 @@ export interface EntityRecord extends Shape {
 export const NO_TIMERS: EntityRecord['timers'] = Object.freeze(new Map())
 
 const FIRST_VERSION = 1
-/** The first byte of a record with more than a state. Encoded values begin with a lower byte. */
-const FORMAT = ENTITY_FORMAT
 const DEAD = -1
-/** Begins the `program` of the call that carries a newer shape. No id of a program or a step has a space. */
-const NEWER = 'shape '
 
 /**
  * Encodes a record. One that has only a state of version 1 is that state itself, so that `troupe.map` can read it too.

@@ -84,13 +84,6 @@ export async function convertMap(
   }
   const opener: MapOpener = { map: (definition) => openMap(definition, parts) }
   const call = callOf(checked)
-  const strong = [from, to].filter(({ kind }) => kind === 'strong').map(({ name }) => name)
-  const fed = cancel ? undefined : (await parts.driver.maps.feeds?.(call))?.find(({ name }) => strong.includes(name))
-  if (fed !== undefined)
-    throw new TroupeError(
-      'UNSUPPORTED',
-      `the feed of the map '${fed.name}' cannot follow its keys: remove it with \`feed: false\` first`,
-    )
   const ports = { parts, opener, call }
   const conversion = new Conversion(new Copy({ ...ports, onProgress }, from, to), { ...ports, from, to })
   return cancel ? conversion.cancel() : conversion.run()
@@ -202,6 +195,7 @@ class Conversion {
       await this.#fenced(run, async () => {})
       await this.#bar(run)
       await this.#copy.check()
+      await this.#copy.awaitFeed()
       wasEmpty = await this.#copy.isTargetEmpty()
     } catch (error) {
       if (!isTroupeError(error, 'INVALID_ARGUMENT', 'TOO_LARGE', 'UNSUPPORTED')) throw error
@@ -219,6 +213,7 @@ class Conversion {
     const { from, to } = this.#subject
     // The source stops answering reads before the target takes its first write.
     await this.#mark('source', 'converted', run)
+    await this.#copy.moveFeed()
     await this.#mark('target', 'open', run)
     const replaced = await this.#copy.countReplaced()
     await this.#epochOf(run).commit(async () => [

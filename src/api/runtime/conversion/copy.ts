@@ -3,12 +3,14 @@
 import { invalidArgument, shown } from '../../../base/argument.ts'
 import { isEqualSpan, spanOf } from '../../../base/binary/span.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isRanged } from '../../../base/key/ranged-name.ts'
 import { REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
-import type { Millis, WallMillis } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
-import type { Revision, ScannedEntry } from '../../../contract/contract.ts'
+import type { FedMap, Revision, ScannedEntry } from '../../../contract/contract.ts'
 import { checkKeyOf } from '../../data/key.ts'
 import { ENTITY_PREFIX, isSameMap, type MapIdentity, shortName } from '../../data/map/catalogue.ts'
+import { movedFeed } from '../../data/map/feed.ts'
 import { listMaps } from '../../data/map/listing.ts'
 import { decodeRecord } from '../../entity/state/record.ts'
 import { batchesOf, copyKeys } from '../copy/copier.ts'
@@ -50,8 +52,45 @@ export class Copy {
 
   /** Throws `INVALID_ARGUMENT` or `TOO_LARGE` for a key that the target cannot have. */
   async check(): Promise<void> {
-    for await (const batch of this.#batches('checking'))
+    const [fed, other] = await Promise.all([this.#fed(this.#from), this.#fed(this.#to)])
+    if (other !== undefined) throw this.#stays('its copies would be sent again: remove the feed of the new definition')
+    if (fed !== undefined && (this.#to.kind !== 'strong' || isRanged(this.#to.name) || !(await this.isTargetEmpty())))
+      throw this.#stays('the new definition can have none, or has keys of its own: remove the feed')
+    if (fed !== undefined) await movedFeed(this.#ports.parts.driver, fed, this.#ports.call)
+    for await (const batch of this.#batches('checking')) {
       for (const entry of batch) checkEntry(this.#to, entry, this.#ports.parts.codec)
+      // Both the key and its copy would expire.
+      if (fed !== undefined && batch.some(({ ttl }) => ttl !== undefined))
+        throw this.#stays('it has keys that expire: take their `ttl` away, or remove the feed')
+    }
+  }
+
+  /** The last records of the frozen source must arrive before the first ones of the target. */
+  async awaitFeed(): Promise<void> {
+    const { parts, call } = this.#ports
+    if ((await this.#fed(this.#from)) === undefined) return
+    await parts.driver.catchUp?.({ ...call, timeout: call.timeout ?? DEFAULT_TIMEOUT_MS })
+  }
+
+  /** Call this while neither map takes writes. */
+  async moveFeed(): Promise<void> {
+    const { parts, call } = this.#ports
+    const fed = await this.#fed(this.#from)
+    if (fed === undefined) return
+    await parts.driver.maps.setFeed?.(this.#to.name, await movedFeed(parts.driver, fed, call), call)
+    await parts.driver.maps.setFeed?.(fed.name, undefined, call)
+  }
+
+  async #fed({ kind, name }: MapIdentity): Promise<FedMap | undefined> {
+    const { parts, call } = this.#ports
+    return (await parts.driver.maps.feeds?.(call))?.find((fed) => kind === 'strong' && fed.name === name)
+  }
+
+  #stays(cause: string): TroupeError {
+    return new TroupeError(
+      'UNSUPPORTED',
+      `the map '${shortName(this.#from.name)}' cannot move with a feed, because ${cause}`,
+    )
   }
 
   /** Whether a conversion that has ended has moved the keys of the source. */

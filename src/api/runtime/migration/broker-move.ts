@@ -11,7 +11,7 @@ import { isEqual, totalOf } from './digest.ts'
 import type { Moved } from './engine-move.ts'
 import { finalGroups } from './final-groups.ts'
 import { noteOf, SharedMigrationMark } from './marks.ts'
-import { OWN_NAME, type Plan, refuseFeeds } from './plan.ts'
+import { OWN_NAME, type Plan } from './plan.ts'
 import { type BrokerPorts, differs, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
 
 /** The full names of queues and topics. `'*'` stands for all, except for Troupe's own queues. */
@@ -191,10 +191,16 @@ export class BrokerMove {
     return mark !== undefined && noteOf(mark).partner === this.#ports.target.label
   }
 
-  #refuseFeeds(): Promise<void> {
+  /** A feed cannot reach another engine in the commit of its change. */
+  async #refuseFeeds(): Promise<void> {
     const { source, call } = this.#ports
     const subjects: readonly string[] = subjectsOf(this.#chosen)
-    return refuseFeeds(source, call, ({ kind, target }) => subjects.includes(`${kind} ${target}`))
+    const fed = (await source.driver.maps.feeds?.(call))?.find(({ kind, target }) =>
+      subjects.includes(`${kind} ${target}`),
+    )
+    if (fed === undefined) return
+    const rule = `the map '${fed.name}' has a feed to the ${fed.kind} '${fed.target}', which must stay in its engine`
+    throw new TroupeError('UNSUPPORTED', `${rule}: leave it out, or remove the feed with \`feed: false\``)
   }
 
   async #checkUnused({ name }: NamedQueue): Promise<void> {

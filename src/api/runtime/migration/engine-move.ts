@@ -13,7 +13,7 @@ import { ChangedKeys } from './changed-keys.ts'
 import { type Comparison, isEqual } from './digest.ts'
 import { KeyCopy } from './key-copy.ts'
 import { SharedMigrationMark } from './marks.ts'
-import { amountsOf, refuseConversions, refuseFeeds } from './plan.ts'
+import { amountsOf, feedsOf, refuseConversions } from './plan.ts'
 import { copyQueues, pausesOf } from './queue-copy.ts'
 import { differs, type Load, type MigrationPorts, migrationOf } from './side.ts'
 import { TopicCopy } from './topic-copy.ts'
@@ -41,6 +41,7 @@ export class EngineMove {
   readonly #ports: MigrationPorts
   readonly #source: SharedMigrationMark
   readonly #target: SharedMigrationMark
+  #feeds: readonly MovedItem[] = []
 
   static async read(ports: MigrationPorts): Promise<EngineMove> {
     const marksOf = (side: 'source' | 'target'): Promise<SharedMigrationMark> =>
@@ -93,6 +94,9 @@ export class EngineMove {
       return { pauseMs: undefined, comparisons: await this.#compare() }
     }
     await this.#begin()
+    // The target gets the feeds first, so that both engines show the keys whose end is still to be sent.
+    this.#feeds = await feedsOf(this.#ports.source, this.#ports.call)
+    await this.#load(this.#feeds)
     const changed = new ChangedKeys(migrationOf(this.#ports.source), this.#ports)
     const [keys, topics] = [new KeyCopy(this.#ports, this.#load), new TopicCopy(this.#ports, this.#load)]
     try {
@@ -208,7 +212,6 @@ export class EngineMove {
 
   async #checkEmpty(): Promise<void> {
     const { target, call } = this.#ports
-    await refuseFeeds(target, call)
     const found = Object.entries(await amountsOf(target, call)).filter(([, count]) => count > 0)
     if (found.length === 0) return
     const data = found.map(([what, count]) => `${count} ${what}`).join(', ')
@@ -220,7 +223,10 @@ export class EngineMove {
 
   async #dropQueues(): Promise<void> {
     const { target, call } = this.#ports
-    await this.#load([...drops('queue', await target.driver.queueAdmin.queues(call)), { type: 'unlock' }])
+    const feeds = ((await target.driver.maps.feeds?.(call)) ?? []).map(
+      ({ name: map }) => ({ type: 'feed', map, feed: undefined }) as const,
+    )
+    await this.#load([...feeds, ...drops('queue', await target.driver.queueAdmin.queues(call)), { type: 'unlock' }])
   }
 
   /** Copies in rounds, each of which has the changes from the time of the previous one. */
@@ -281,7 +287,8 @@ export class EngineMove {
       if (subject !== 'engine' && state !== (this.#source.all.get(subject)?.state ?? 'open'))
         throw new TroupeError('CONFLICT', `a migration with ${other} has changed the ${subject} meanwhile`)
     await refuseConversions(source, call)
-    await refuseFeeds(source, call)
+    if (JSON.stringify(await feedsOf(source, call)) !== JSON.stringify(this.#feeds))
+      throw new TroupeError('CONFLICT', 'a program has changed a feed meanwhile: run the command again')
   }
 
   async #copyLocks(): Promise<void> {

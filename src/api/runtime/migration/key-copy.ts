@@ -192,7 +192,9 @@ class Cursor {
 }
 
 async function sizesOf({ driver }: Side, { call }: MigrationPorts): Promise<Map<string, number>> {
-  const maps: readonly MapSize[] = (await driver.maps.list?.(call)) ?? []
+  // The list may lack a map whose keys have all expired, and whose feed has yet to send that.
+  const fed = ((await driver.maps.feeds?.(call)) ?? []).map(({ name }) => ({ name, keys: 0 }))
+  const maps: readonly MapSize[] = [...fed, ...((await driver.maps.list?.(call)) ?? [])]
   return new Map(maps.map(({ name, keys }) => [name, keys]))
 }
 
@@ -204,10 +206,9 @@ function absent(key: MovedKey): MovedKey {
   return { ...key, value: undefined, ttl: undefined, revision: 0n }
 }
 
-/** Takes the time since a key was read off its `ttl`. */
+/** Takes the time since a key was read off its `ttl`. The key stays, because a feed may have to send its end. */
 function aged(key: MovedKey, ms: Millis): MovedKey {
-  if (key.ttl === undefined) return key
-  return key.ttl - ms >= 1 ? { ...key, ttl: Math.ceil(key.ttl - ms) } : absent(key)
+  return key.ttl === undefined ? key : { ...key, ttl: Math.max(1, Math.ceil(key.ttl - ms)) }
 }
 
 function timeLeftOf({ value, ttl = Number.POSITIVE_INFINITY }: MovedKey): Millis {

@@ -1,8 +1,9 @@
 /** Finds out what a migration of a whole engine would move, and what its target cannot keep. */
 
 import { TroupeError } from '../../../base/error.ts'
-import type { CallOptions, FedMap, MapSize } from '../../../contract/contract.ts'
+import type { CallOptions, MapSize, MovedItem } from '../../../contract/contract.ts'
 import { isCatalogue } from '../../../contract/convention/catalogue.ts'
+import { movedFeed } from '../../data/map/feed.ts'
 import { hasFacet, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
 
 export interface Plan {
@@ -31,7 +32,7 @@ export async function planOf({ source, target, call }: MigrationPorts): Promise<
       `${target.label} cannot keep every value: migrate into a schema without \`codec\``,
     )
   await refuseConversions(source, call)
-  await refuseFeeds(source, call)
+  await feedsOf(source, call)
   const [eventual, paxos] = await Promise.all([
     leaderless(source, 'eventualMaps', call),
     leaderless(source, 'registers', call),
@@ -114,21 +115,12 @@ async function leaderless(
   return hasFacet(side, facet) ? side.driver[facet].list(call) : []
 }
 
-/**
- * A copy of a key must send no record, and a key that expires during the switch must send one. No migration promises that.
- *
- * @param isMoved selects the feeds whose map or target would move
- */
-export async function refuseFeeds(
-  side: Side,
-  call: CallOptions,
-  isMoved: (feed: FedMap) => boolean = () => true,
-): Promise<void> {
-  const found = (await side.driver.maps.feeds?.(call))?.find(isMoved)
-  if (found === undefined) return
-  const remedy = 'remove it with `feed: false`, and afterwards set it again with `existing: true`'
-  const message = `in ${side.label}, the map '${found.name}' has a feed to the ${found.kind} '${found.target}', which cannot move: ${remedy}`
-  throw new TroupeError('UNSUPPORTED', message)
+/** Returns the feeds of the source as items for the target. */
+export async function feedsOf({ driver }: Side, call: CallOptions): Promise<Extract<MovedItem, { type: 'feed' }>[]> {
+  const all = (await driver.maps.feeds?.(call)) ?? []
+  return Promise.all(
+    all.map(async (fed) => ({ type: 'feed', map: fed.name, feed: await movedFeed(driver, fed, call) })),
+  )
 }
 
 /** The marks of a conversion belong to the engine, so they cannot move. */

@@ -9,14 +9,15 @@ import type { CallOptions, FedMap, MapFeed } from '../../../contract/contract.ts
 import { ANSWER_HEAD_BYTES } from '../../format/command/command.ts'
 import { FEED_COMMAND, FEEDS_QUERY, kindOfTarget, readRoute, writeRoute } from '../../format/command/feed.ts'
 import { LEVEL_0_6 } from '../../format/command/level.ts'
-import { ASK, commandVerb } from '../route/body.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import { ASK, commandVerb, type Done } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
 
 const FEED = commandVerb(FEED_COMMAND)
 
 export interface FeedTargets {
-  /** Gives all shards the rules of a target. Resolves with whether it is a queue that has one shard. */
-  prepareTarget(target: MapFeed['to'], options: CallOptions): Promise<boolean>
+  /** Gives all shards the rules of a target. */
+  prepareTarget(target: MapFeed['to'], options: CallOptions): Promise<void>
 }
 
 export async function setFeed(
@@ -25,33 +26,45 @@ export async function setFeed(
   feed: MapFeed | undefined,
   options: CallOptions,
 ): Promise<void> {
-  if (feed !== undefined && isRanged(map))
-    throw new TroupeError('UNSUPPORTED', `the map '${map}' cannot have a feed, because its keys move between shards`)
   const shards = await router.whenReady(options)
+  const { encode } = feedPart(map, feed, shards.length)
+  // A shard without a majority must not hold up a program whose feed is as the other shards have it.
+  const up = shards.filter((shard) => !router.isDown(shard))
+  if (feed !== undefined) await targets().prepareTarget(feed.to, options)
   // A removal must not make an empty cluster look used, nor fail in one that cannot have feeds yet.
-  if (feed === undefined && !(await listFeeds(router, options)).some(({ name }) => name === map)) return
-  const route = feed && {
-    ...feed,
-    target: feed.to.name,
-    shards: shards.length,
-    partitions: feed.to.kind === 'topic' ? feed.to.rules.partitions : 0,
-    isSingle: await targets().prepareTarget(feed.to, options),
+  else if (!(await listFeeds(router, options, up)).some(({ name }) => name === map)) return
+  const tell = (all: readonly number[]): Promise<Done[]> =>
+    allEnded(all.map((shard) => router.ask(FEED, shard, options, encode)))
+  const tellAll = async (): Promise<void> => {
+    const told = await tell(up)
+    const rest = tell(shards.filter((shard) => !up.includes(shard)))
+    if (told.length > 0 && told.every(({ status }) => status === 'duplicate')) rest.catch(() => {})
+    else await rest
   }
-  const tell = (shard: number): Promise<unknown> =>
-    router.ask(FEED, shard, options, (writer) => {
-      writer.text(map)
-      if (route !== undefined) writeRoute(writer, route)
-    })
-  await allEnded(shards.map(tell)).catch((error: unknown) => {
+  await tellAll().catch((error: unknown) => {
     if (isTroupeError(error, 'FULL'))
       throw new TroupeError('TOO_LARGE', 'the cluster has reached its limit of feeds: remove one with `feed: false`')
     if (!isTroupeError(error, 'CONFLICT')) throw error
-    throw new TroupeError('MIGRATED', `'${route?.target}' is in a migration, or has moved: name another target`)
+    throw new TroupeError('MIGRATED', `'${feed?.to.name}' is in a migration, or has moved: name another target`)
   })
 }
 
+/** Returns the command for each hash shard. */
+export function feedPart(map: string, feed: MapFeed | undefined, shards: number): Part {
+  if (feed !== undefined && isRanged(map)) {
+    const rule = `the map '${map}' cannot have a feed on Troupe's engine, because its keys move between shards`
+    throw new TroupeError('UNSUPPORTED', `${rule}: leave out \`sharding\`, or remove the feed`)
+  }
+  const partitions = feed?.to.kind === 'topic' ? feed.to.rules.partitions : 0
+  const encode: Part['encode'] = (writer) => {
+    writer.text(map)
+    if (feed !== undefined) writeRoute(writer, { ...feed, target: feed.to.name, shards, partitions })
+  }
+  return { kind: FEED_COMMAND, encode }
+}
+
 /** Asks all shards, because a call that has failed may have reached only some. */
-export async function listFeeds(router: Router, options: CallOptions): Promise<FedMap[]> {
+export async function listFeeds(router: Router, options: CallOptions, asked?: readonly number[]): Promise<FedMap[]> {
   const feeds = new Map<string, FedMap>()
   const read = async (shard: number, after: string): Promise<void> => {
     const page = await router.ask(ASK, shard, options, (writer) => {
@@ -62,11 +75,18 @@ export async function listFeeds(router: Router, options: CallOptions): Promise<F
     for (const reader = new ByteReader(page, ANSWER_HEAD_BYTES); reader.remaining > 0;) {
       name = reader.text()
       const route = readRoute(reader)
-      feeds.set(name, { name, kind: kindOfTarget(route), target: route.target })
+      const isBusy = reader.u8() === 1 || feeds.get(name)?.isBusy === true
+      feeds.set(name, {
+        name,
+        kind: kindOfTarget(route),
+        target: route.target,
+        isOfEntities: route.isOfEntities,
+        isBusy,
+      })
     }
     if (name !== after) await read(shard, name)
   }
-  const shards = await router.whenReady(options)
+  const shards = asked ?? (await router.whenReady(options))
   // A node of 0.5.0 does not know the query, and its cluster has no feeds.
   const unlessOld = (error: unknown): void => {
     if (router.sessions.level >= LEVEL_0_6 || !isTroupeError(error, 'UNSUPPORTED', 'VERSION_SKEW')) throw error

@@ -30,6 +30,7 @@ import {
 } from '../../format/command/queue.ts'
 import { encodeTopicConfigure, GROUP_MAP, TOPIC_COMMAND } from '../../format/command/topic.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
+import { feedPart } from '../map/feeds.ts'
 import { keyIn } from '../map/hash-ranges.ts'
 import { despiteMoves } from '../map/ranged.ts'
 import type { Content, Destination, LargePayloads } from '../queue/large.ts'
@@ -163,6 +164,7 @@ export class Load {
     else if (item.type === 'partition') this.#partition(item)
     else if (item.type === 'group')
       this.#add(router.shardOf(GROUP_MAP, `${item.topic}/${item.group}`), groupParts(item))
+    else if (item.type === 'feed') this.#addToAll([feedPart(item.map, item.feed, router.shards.length)])
     else if (item.type === 'unlock') this.#addToAll([{ kind: LOAD_PART.unlock, encode(): void {} }])
     else {
       const { map, key } = placeOfLock(item.name)

@@ -148,11 +148,9 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
     this.#flows = new Flows({ router, rules, effects: this.#effects })
   }
 
-  /** Gives all shards the rules of the target of a feed. Resolves with whether it is a queue that has one shard. */
-  async prepareTarget(target: MapFeed['to'], options: CallOptions): Promise<boolean> {
-    if (target.kind === 'queue') return (await this.#rules.current(target, options)).rules.single
-    await this.#prepareTopic(target, options)
-    return false
+  /** Gives all shards the rules of the target of a feed. */
+  async prepareTarget(target: MapFeed['to'], options: CallOptions): Promise<void> {
+    await (target.kind === 'queue' ? this.#rules.current(target, options) : this.#prepareTopic(target, options))
   }
 
   /** Closes the notes: the application closes the driver, so the running handlers have not killed the process. */

@@ -6,6 +6,7 @@ import { isRanged } from '../../../base/key/ranged-name.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import { closed } from '../../../contract/errors.ts'
 import type { Status } from '../../format/command/command.ts'
+import { FEED_IS_FULL } from '../../format/command/feed.ts'
 import { FORGOTTEN } from '../../format/command/lease.ts'
 import { type Level, LOWEST_LEVEL } from '../../format/command/level.ts'
 import { BARRED } from '../../format/command/map-mark.ts'
@@ -174,6 +175,11 @@ export function refusal(status: Status, revision: number): unknown {
     case 'fenced':
       return fenced(revision)
     case 'full':
+      if (revision === FEED_IS_FULL)
+        return new TroupeError(
+          'FULL',
+          "the target of the map's feed is full, or takes no records: try again later, or add workers",
+        )
       return new TroupeError(
         'FULL',
         'the queue has reached its `limit` or `perKey.limit`, or its shard one of its own limits: try again later, or add workers',

@@ -6,12 +6,18 @@ import { PARTITIONS_LIMIT } from './topic.ts'
 
 /**
  * `[map text]` removes the feed of a map, and `[map text, route]` sets it. Each hash shard gets the command. `full` above
- * the limit of feeds, and `conflict` if a migration has marked the target.
+ * the limit of feeds, `conflict` if a migration has marked the target, and `duplicate` if the map had a feed to it.
  */
 export const FEED_COMMAND = 56
 
-/** `[after text]` → `[ok u8, 0 u53, (map text, route) …]`, in the order of the maps. An empty page is the last one. */
+/** `[after text]` → `[ok u8, 0 u53, (map text, route, busy u8) …]`, in the order of the maps. An empty page is the last one. */
 export const FEEDS_QUERY = 56
+
+/** `[target text, (kind u8, body blob) …]`: a feed's `send`s or `publish`es, only in a `carry`. Room for the first is room for all. */
+export const FEED_RECORDS = 57
+
+/** The number in the reply `full` to a write that a feed refuses. */
+export const FEED_IS_FULL: number = 2 ** 32
 
 /** The way of a feed's records: `[target text, flags u8, shards u32, partitions u32]`. A shard knows no other shards. */
 export interface FeedRoute {
@@ -20,15 +26,13 @@ export interface FeedRoute {
   readonly shards: number
   /** The partitions of a topic; 0 for a queue. */
   readonly partitions: number
-  /** Whether the target is a queue that has one shard. */
-  readonly isSingle: boolean
   readonly isOfEntities: boolean
   readonly existing: boolean
 }
 
 export function writeRoute(writer: ByteWriter, route: FeedRoute): void {
   writer.text(route.target)
-  writer.u8(Number(route.isSingle) | (Number(route.isOfEntities) << 1) | (Number(route.existing) << 2))
+  writer.u8(Number(route.isOfEntities) | (Number(route.existing) << 1))
   writer.u32(route.shards)
   writer.u32(route.partitions)
 }
@@ -38,7 +42,7 @@ export function readRoute(reader: ByteReader): FeedRoute {
   if (target === '' || shards === 0 || partitions > PARTITIONS_LIMIT)
     throw malformed(`a feed must have a target, shards, and at most ${PARTITIONS_LIMIT} partitions`)
   const has = (bit: number): boolean => (flags & bit) !== 0
-  return { target, shards, partitions, isSingle: has(1), isOfEntities: has(2), existing: has(4) }
+  return { target, shards, partitions, isOfEntities: has(1), existing: has(2) }
 }
 
 export function kindOfTarget({ partitions }: FeedRoute): 'queue' | 'topic' {

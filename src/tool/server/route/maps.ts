@@ -55,7 +55,7 @@ export const MAP_ROUTES: Routes = {
     answer: async (call, { troupe }) => {
       const maps = await call.perform()
       const feeds = (await storageOf(troupe).driver.maps.feeds?.(call.options)) ?? []
-      const feedOf = new Map(feeds.map(({ name, ...feed }) => [name, feed]))
+      const feedOf = new Map(feeds.map(({ name, kind, target }) => [name, { kind, target }]))
       const items = listed('map', maps, call).map(({ name, ...facts }) => ({
         map: name,
         ...facts,

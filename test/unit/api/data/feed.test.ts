@@ -7,6 +7,7 @@ import {
   defineQueue,
   defineTopic,
   memoryDriver,
+  type OpenOptions,
   open,
   type Troupe,
 } from '../../../../src/entry/index.ts'
@@ -21,6 +22,8 @@ const cart = defineEntity('cart', {
   },
 })
 
+type Entities = NonNullable<OpenOptions['entities']>
+
 async function read(troupe: Troupe, count: number): Promise<unknown[][]> {
   const found: unknown[][] = []
   for await (const { records } of troupe.topic(changes).subscribe({ from: 'earliest' })) {
@@ -31,11 +34,11 @@ async function read(troupe: Troupe, count: number): Promise<unknown[][]> {
 }
 
 describe.each([
-  ['the memory driver', () => open({ driver: memoryDriver(), entities: [cart] })],
-  ["Troupe's engine", () => open({ entities: [cart], logLevel: 'error' })],
+  ['the memory driver', (entities: Entities) => open({ driver: memoryDriver(), entities })],
+  ["Troupe's engine", (entities: Entities) => open({ entities, logLevel: 'error' })],
 ])('on %s', { tags: 'long' }, (_, opened) => {
-  async function start(): Promise<Troupe> {
-    const troupe: Troupe = await opened()
+  async function start(entities: Entities = [cart]): Promise<Troupe> {
+    const troupe: Troupe = await opened(entities)
     onTestFinished(() => troupe.close())
     return troupe
   }
@@ -82,28 +85,68 @@ describe.each([
     ])
   })
 
-  test('a map with a feed cannot be converted', async () => {
+  test('a program can set a feed again that it has removed', async () => {
     const troupe = await start()
-    const stock = defineMap('stock', { feed: changes })
-    await troupe.map(stock).set('tea', 1)
-    const converted = troupe.cluster.convert(stock, defineMap('stock', { placement: 'shop' }))
-    await expect(converted).rejects.toMatchObject({ code: 'UNSUPPORTED', message: expect.stringContaining('feed') })
+    for (const [count, feed] of ([changes, false, changes] as const).entries())
+      await troupe.map(defineMap('stock', { feed })).set('tea', count)
+    expect((await read(troupe, 2)).map(([, , value]) => value)).toEqual([0, 2])
+  })
+
+  test('the feed of an entity with `downgrade` has its newer shape', async () => {
+    const shapes = { version: 2, upgrade: () => ({ coupon: '' }), downgrade: () => ({}) }
+    const order = defineEntity('order', {
+      ...shapes,
+      feed: changes,
+      state: () => ({ coupon: '' }),
+      handlers: { use: (self, coupon: string) => void Object.assign(self.state, { coupon }) },
+    })
+    const troupe = await start([order])
+    for (const coupon of 'ab') await troupe.entity(order, 'a').use(coupon)
+    expect((await read(troupe, 1))[0]).toEqual(['set', 'a', { coupon: 'a' }])
+    expect((await read(troupe, 2))[1]).toEqual(['set', 'a', { coupon: 'b' }])
   })
 })
 
-test.each([
-  { sharding: 'range' },
-  { sharding: 'directory' },
-  { sharding: 'hash-range' },
-  { consensus: 'paxos' },
-  { consistency: 'eventual', merge: 'keep-both' },
-])('a map with %j cannot have a feed', (kind) => {
-  expect(() => defineMap('m', { ...(kind as object), feed: changes })).toThrow(
-    expect.objectContaining({ code: 'UNSUPPORTED' }),
-  )
+test('a conversion moves the feed, sends no copies, and refuses keys that would expire twice', {
+  tags: 'long',
+}, async () => {
+  await using troupe = await open({ logLevel: 'error' })
+  const [stock, placed] = [defineMap('stock', { feed: changes }), defineMap('stock', { placement: 'shop' })]
+  await troupe.map(stock).set('tea', 1, { ttl: '1d' })
+  await expect(troupe.cluster.convert(stock, placed)).rejects.toThrow('keys that expire')
+  await troupe.map(stock).set('tea', 2)
+  await troupe.cluster.convert(stock, placed)
+  await troupe.map(placed).set('tea', 3)
+  expect((await read(troupe, 3)).map(([, , value]) => value)).toEqual([1, 2, 3])
 })
 
-test('an entity that keeps events cannot have a feed', () => {
+test("on Troupe's engine, a map with `sharding` cannot have a feed", { tags: 'long' }, async () => {
+  await using troupe = await open({ logger: { debug() {}, info() {}, warn() {}, error() {} } })
+  for (const sharding of ['range', 'directory', 'hash-range'] as const) {
+    const map = troupe.map(defineMap(sharding, { sharding, feed: changes }))
+    await expect(map.set('shop/tea', 1)).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+  }
+})
+
+test.each([{ limit: 9, overflow: 'drop-oldest' }, { perKey: { limit: 9 } }] as const)(
+  'a queue with %j cannot be the target of a feed',
+  (rules) => {
+    const define = () => defineMap('m', { feed: defineQueue('changes', rules) })
+    expect(define).toThrow(expect.objectContaining({ code: 'UNSUPPORTED' }))
+  },
+)
+
+test.each([{ consensus: 'paxos' }, { consistency: 'eventual', merge: 'keep-both' }])(
+  'a map with %j cannot have a feed',
+  (kind) => {
+    expect(() => defineMap('m', { ...(kind as object), feed: changes })).toThrow(
+      expect.objectContaining({ code: 'UNSUPPORTED' }),
+    )
+  },
+)
+
+test('an entity that keeps events cannot have a feed, and removes an earlier one', () => {
+  expect(defineEntity('e', { state: () => 0, apply: (state) => state, handlers: {} }).feed).toBe(false)
   const define = () => defineEntity('e', { state: () => 0, apply: (state) => state, handlers: {}, feed: changes })
   expect(define).toThrow(expect.objectContaining({ code: 'UNSUPPORTED' }))
 })

@@ -38,6 +38,8 @@ const TIMEOUT_MS: Millis = 5000
  * because they could fill the outbox.
  */
 const REPORT_MS: Millis = 100
+/** How long the report for a feed waits. Meanwhile, its next records gather in one command. */
+const GATHER_MS: Millis = 15
 /** Up to this size a command is copied from a common writer, which costs less than a new one. */
 const SHORT_BYTES = 128
 
@@ -56,6 +58,8 @@ interface Progress {
   unreported: number
   /** How many batches in a row have failed. */
   failures: number
+  /** The last command of a feed that a report has called refused. */
+  refused: number | undefined
   batch: Batch | undefined
   /** Sends the lane again. It is set while a batch is under way, and during a pause. */
   timer: Timer | undefined
@@ -97,7 +101,15 @@ export class OutboxRelay {
   }
 
   #begin(lane: Lane): Progress {
-    const progress = { lane, through: 0, unreported: 0, failures: 0, batch: undefined, timer: undefined }
+    const progress = {
+      lane,
+      through: 0,
+      unreported: 0,
+      failures: 0,
+      refused: undefined,
+      batch: undefined,
+      timer: undefined,
+    }
     this.#lanes.set(lane, progress)
     return progress
   }
@@ -115,6 +127,7 @@ export class OutboxRelay {
     const reply: ReplyTarget['reply'] = (at, status, bytes) => {
       if (progress.batch !== batch) return
       batch.executed[at] = status === REPLY.answered && (bytes[0] === STATUS.ok || bytes[0] === STATUS.duplicate)
+      if (status === REPLY.answered && bytes[0] === STATUS.full) this.#refused(progress, batch, at)
       if (++batch.answers === batch.sequences.length) this.#answered(progress, batch)
     }
     const settled = this.#ports.outbox().settled(lane.shard, failures > 0)
@@ -123,6 +136,20 @@ export class OutboxRelay {
       encodeRelay(command, shards.shard, body, settled)
       shards.send(lane.shard, command === this.#scratch ? command.copy() : command.take(0), { reply }, at)
     }
+  }
+
+  /** Tells the shard that the target of a feed is full, so that it refuses sets. */
+  #refused(progress: Progress, { sequences }: Batch, at: number): void {
+    const { lane } = progress
+    if (
+      progress.refused === sequences[at] ||
+      at > 0 ||
+      !this.#ports.outbox().isFed(lane.name) ||
+      !this.#ports.isActive()
+    )
+      return
+    progress.refused = sequences[at]
+    this.#report(progress)
   }
 
   #answered(progress: Progress, { sequences, executed }: Batch): void {
@@ -135,8 +162,16 @@ export class OutboxRelay {
     progress.failures = 0
     progress.through = through
     progress.unreported += count
-    this.#unreported.add(progress)
     this.#send(progress)
+    if (this.#ports.outbox().isFed(progress.lane.name)) {
+      this.#ports.scheduler.at(this.#ports.clock.now() + GATHER_MS, () => {
+        if (this.#lanes.get(progress.lane) !== progress || progress.unreported === 0) return
+        if (this.#ports.isActive()) this.#report(progress)
+        else this.#reported(progress)
+      })
+      return
+    }
+    this.#unreported.add(progress)
     if (this.#reportTimer === undefined) this.#reportAll()
     else if (progress.unreported >= BATCH || progress.lane.name !== '') this.#report(progress)
   }
@@ -157,7 +192,7 @@ export class OutboxRelay {
     const { lane, through } = progress
     progress.unreported = 0
     this.#unreported.delete(progress)
-    encodeRelayed(this.#scratch, lane, through)
+    encodeRelayed(this.#scratch, lane, through, progress.refused)
     const reply = (): void => {
       if (this.#lanes.get(lane) === progress) this.#reported(progress)
     }

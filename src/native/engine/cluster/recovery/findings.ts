@@ -84,8 +84,10 @@ class Comparison {
   #room: number
   /** The time of each shard's first entry in the log. */
   readonly #begins = new Map<number, LeaderMicros>()
-  /** The last sequence that each shard has emitted: so far in the replay, and in the snapshot. */
-  readonly #emitted = new Map<number, { readonly last: number; readonly saved: number }>()
+  /** The last sequence that each shard had emitted in the snapshot. */
+  readonly #saved = new Map<number, number>()
+  /** The last command of each lane that the replay has seen. One that gathers records is seen after later ones of others. */
+  readonly #seen = new WeakMap<Lane, number>()
   /** The commands of the replay that their cuts lack. */
   readonly #sent: Sent[] = []
   readonly #missed: Missed[] = []
@@ -141,14 +143,18 @@ class Comparison {
   }
 
   noteSent(source: number, { view: { outbox } }: Machine, cause?: Command): void {
-    const { last = FIRST_SHARED, saved = outbox.newest } = this.#emitted.get(source) ?? {}
-    this.#emitted.set(source, { last: outbox.newest, saved })
+    this.#saved.getOrInsert(source, outbox.newest)
     for (const lane of outbox.takeFilled()) {
       const cut = this.#cuts.get(lane.shard)
       if (cut === undefined) continue
-      const after = Math.max(last, lastReceived(cut, { shard: source, name: lane.name }))
-      for (const { sequence, body } of outbox.pending(lane, Number.POSITIVE_INFINITY, after))
+      const after = Math.max(
+        this.#seen.get(lane) ?? FIRST_SHARED,
+        lastReceived(cut, { shard: source, name: lane.name }),
+      )
+      for (const { sequence, body } of outbox.pending(lane, Number.POSITIVE_INFINITY, after)) {
+        this.#seen.set(lane, sequence)
         this.#sent.push({ source, cut, lane, sequence, bytes: body.subarray(16), cause })
+      }
     }
   }
 
@@ -172,7 +178,7 @@ class Comparison {
     const { time, view } = machine
     const since = beginOfLoss(cut, machine)
     if (this.#copy.start === 0 || (this.#begins.get(shard) ?? time) < since) return true
-    const hasSent = (this.#emitted.get(shard)?.saved ?? 0) > Math.max(since, FIRST_SHARED)
+    const hasSent = (this.#saved.get(shard) ?? 0) > Math.max(since, FIRST_SHARED)
     const hasGot = [...view.outbox.received()].some(([, sender, last]) => sender === cut.shard && last > cut.emitted)
     return !hasSent && !hasGot && view.intents.lastTicket <= Math.max(since, 0)
   }

@@ -4,6 +4,7 @@ import { ByteReader, unlessMalformed } from '../../../../base/binary/bytes.ts'
 import { SLOT_BYTES } from '../../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../../base/key/ranged-name.ts'
 import { COMMAND, readCondition } from '../../../format/command/command.ts'
+import { FEED_RECORDS } from '../../../format/command/feed.ts'
 import { INTENT_COMMAND, readPreparation } from '../../../format/command/intent.ts'
 import { isKeyed } from '../../../format/command/key.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
@@ -43,6 +44,7 @@ function keyOf({ kind, body }: Command): readonly WrittenKey[] {
     body.u32()
     return keyOf({ kind: body.u8(), body })
   }
+  if (kind === FEED_RECORDS && body.skipText() > 0) return keyOf({ kind: body.u8(), body: new ByteReader(body.blob()) })
   if (isOrdered(kind)) return [readOrder(kind, body)]
   if (isKeyed(kind) || kind === INTENT_COMMAND.putSince) {
     readCondition(body)

@@ -1,6 +1,7 @@
 /** The feeds of a shard's maps. Each change enters the outbox in the step that makes it: see decision 162. */
 
-import { type ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { required } from '../../../../base/assert.ts'
+import { ByteReader, ByteWriter, NO_BYTES, unlessMalformed } from '../../../../base/binary/bytes.ts'
 import { bytesIn, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
@@ -13,9 +14,8 @@ import {
 } from '../../../../contract/convention/feed.ts'
 import { partitionOf } from '../../../../contract/convention/topic.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { expectEnd, STATUS } from '../../../format/command/command.ts'
-import { type FeedRoute, kindOfTarget, readRoute, writeRoute } from '../../../format/command/feed.ts'
-import { NO_EXPIRY } from '../../../format/command/key.ts'
+import { COMMAND, COMMAND_HEAD_BYTES, expectEnd, readCondition, STATUS } from '../../../format/command/command.ts'
+import { FEED_IS_FULL, type FeedRoute, kindOfTarget, readRoute, writeRoute } from '../../../format/command/feed.ts'
 import { encodeSend, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { encodePublish, TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import type { Part } from '../../../format/command/transaction.ts'
@@ -32,9 +32,9 @@ import type { NamedMap } from './named-map.ts'
 export const FEED_TABLE = 10
 const VERSION = 1
 const PAGE_FEEDS = 100
-/** A full lane whose first record has waited this long has a full target. Before that, the writers only outrun it. */
+/** A full lane whose first record has waited this long refuses sets. Before that, the writers may only outrun it. */
 const STALLED: LeaderMicros = 5_000_000
-/** How many existing keys one log entry looks at, and the pause before the next one: after progress, and after none. */
+/** How many unsent keys one log entry looks at, and the pause before the next one: after progress, and after none. */
 const [KEYS_AT_ONCE, NEXT_KEYS, NEXT_TRY] = [500, 2000, 500_000]
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -52,18 +52,19 @@ const PLAIN_MESSAGE = {
 export interface FeedPorts {
   /** The most feeds. */
   readonly limit: number
-  emit(shard: number, part: Part): void
-  /** When the first command of a lane was emitted, if the lane has more than this share of the outbox. */
-  fullSince(lane: Lane, share: number): LeaderMicros | undefined
+  readonly outbox: { fullSince(lane: Lane, share: number): LeaderMicros | undefined; isRoomy(share: number): boolean }
+  emit(lane: Lane, part: Part): void
   /** The partitions of a topic that has rules. They differ from those of a feed after the topic was made anew. */
   partitionsOf(topic: string): number | undefined
+  isSingle(queue: string): boolean
   isMigrating(kind: 'queue' | 'topic', name: string): boolean
 }
 
-/** The keys from before the feed that it has yet to send: those from `from` on, up to this revision. */
+/** The keys that a feed has yet to send: those from `from` on, up to this revision. They are older than it, or cleared. */
 interface Unsent {
   from: string
   readonly revision: number
+  readonly isCleared: boolean
 }
 
 interface Feed {
@@ -75,6 +76,7 @@ interface Feed {
 interface Maps {
   readonly revision: number
   tableNamed(map: string): Memtable | undefined
+  removeCleared(map: string, record: RecordNumber, time: LeaderMicros): void
 }
 
 export class FeedTable implements Table {
@@ -85,9 +87,14 @@ export class FeedTable implements Table {
   ports: FeedPorts | undefined
   readonly #maps: Maps
   readonly #feeds = new Map<string, Feed>()
+  #targets: ReadonlySet<string> = new Set()
 
   constructor(maps: Maps) {
     this.#maps = maps
+  }
+
+  get #ports(): FeedPorts {
+    return required(this.ports, 'the ports of feeds')
   }
 
   get isEmpty(): boolean {
@@ -96,6 +103,23 @@ export class FeedTable implements Table {
 
   has(map: string): boolean {
     return this.#feeds.size > 0 && this.#feeds.has(map)
+  }
+
+  sendsTo(target: string): boolean {
+    return this.#targets.has(target)
+  }
+
+  /** Whether `refuses` may be true for a key of this map. */
+  mayRefuse(map: string): boolean {
+    const feed = this.#feeds.size === 0 ? undefined : this.#feeds.get(map)
+    return feed !== undefined && !this.#ports.outbox.isRoomy(shareOf(feed))
+  }
+
+  /** Whether a feed may refuse this command, so that nobody may acknowledge it before it has run. */
+  mayBar(command: Uint8Array): boolean {
+    if (this.#feeds.size === 0 || command[0] !== COMMAND.set) return false
+    const reader = new ByteReader(command, COMMAND_HEAD_BYTES)
+    return unlessMalformed(() => readCondition(reader) >= 0 || this.#feeds.has(reader.text(KEY_LIMIT_BYTES))) ?? true
   }
 
   /**
@@ -110,51 +134,57 @@ export class FeedTable implements Table {
     stored: Span | (() => Span),
   ): boolean {
     const feed = this.#feeds.get(map)
-    const since = feed && this.#fullSince(feed, DECODER.decode(bytesIn(key)), 1)
+    const since = feed && this.#fullSince(feed, textOf(key), 1)
     if (feed === undefined || since === undefined) return false
     if (changeOfWrite(feed.route.isOfEntities, bytesIn(typeof stored === 'function' ? stored() : stored)) === undefined)
       return false
     const isStalled = time - since >= STALLED
     if (!isStalled && this.isResuming) return false
-    setOutcome(outcome, isStalled ? STATUS.full : STATUS.overloaded)
+    if (isStalled) setOutcome(outcome, STATUS.full, FEED_IS_FULL)
+    else setOutcome(outcome, STATUS.overloaded)
     return true
   }
 
   /** Call this before a key is written. */
-  writing({ name, table }: NamedMap, key: Key, span: Span, time: LeaderMicros): void {
-    const feed = this.#feeds.size === 0 ? undefined : this.#feeds.get(name)
+  writing(map: NamedMap, key: Key, span: Span, time: LeaderMicros): void {
+    const feed = this.#feeds.size === 0 ? undefined : this.#feeds.get(map.name)
     if (feed === undefined) return
-    const { isOfEntities } = feed.route
-    const [text, value] = [DECODER.decode(bytesIn(key)), bytesIn(span)]
+    const [{ table }, { isOfEntities }, { unsent }] = [map, feed.route, feed]
+    const [text, value] = [textOf(key), bytesIn(span)]
     // A search ends the lazy writes of a table, and most writes need none.
-    const record = table !== undefined && (isOfEntities || table.expires) ? table.find(key) : NONE
-    if (table === undefined || record === NONE) this.#send(feed, text, changeOfWrite(isOfEntities, value))
-    else if (hasExpired(table, record, time)) {
-      this.#send(feed, text, changeOfRemoval(isOfEntities, 'expired', table.valueOf(record)))
-      this.#send(feed, text, changeOfWrite(isOfEntities, value))
-    } else {
-      const change = changeOfWrite(isOfEntities, value, isOfEntities ? table.valueOf(record) : undefined)
-      const { from, revision = 0 } = feed.unsent ?? {}
-      // The new revision hides the key from `#sendUnsent`, also if the state of its entity is the same.
-      const isUnsent = table.revisionOf(record) <= revision && compareKeys(text, from ?? '') >= 0
-      this.#send(feed, text, change ?? (isUnsent ? changeOfWrite(isOfEntities, value) : undefined))
+    const record = table !== undefined && (isOfEntities || table.expires || table.cleared > 0) ? table.find(key) : NONE
+    let former: Uint8Array | undefined
+    if (table !== undefined && record !== NONE) {
+      if (table.isGone(record, time)) this.removing(map, record, 'delete', time)
+      else if (isOfEntities) former = table.valueOf(record)
     }
+    // The new revision hides the key from `#sendUnsent`, also if the state of its entity is the same.
+    const isUnsent =
+      former && unsent && (table?.revisionOf(record) ?? 0) <= unsent.revision && compareKeys(text, unsent.from) >= 0
+    this.#send(
+      feed,
+      text,
+      changeOfWrite(isOfEntities, value, former) ?? (isUnsent ? changeOfWrite(true, value) : undefined),
+    )
   }
 
-  /** Call this before a record is removed. One whose time is over has expired, whatever removes it. */
+  /** Call this before a record is removed. One that was cleared or has expired has gone that way, whatever removes it. */
   removing({ name, table }: NamedMap, record: RecordNumber, kind: ChangeKind, time: LeaderMicros): void {
     const feed = this.#feeds.size === 0 ? undefined : this.#feeds.get(name)
     if (feed === undefined || table === undefined) return
-    const key = DECODER.decode(table.keyOf(record))
-    const shown = hasExpired(table, record, time) ? 'expired' : kind
+    const shown = table.isCleared(record) ? 'delete' : table.isGone(record, time) ? 'expired' : kind
+    const key = textOf(spanOf(table.keyOf(record)))
     this.#send(feed, key, changeOfRemoval(feed.route.isOfEntities, shown, table.valueOf(record)))
   }
 
-  /** Call this before a map is dropped as a whole. */
-  clearing(map: NamedMap, time: LeaderMicros): void {
-    if (!this.has(map.name) || map.table === undefined) return
-    for (const record of recordsFrom(map.table, '', Number.POSITIVE_INFINITY))
-      this.removing(map, record, 'delete', time)
+  /** Hides all keys of a map, and removes them as fast as its target takes them. Returns false if it has no feed. */
+  clears(map: string, time: LeaderMicros): boolean {
+    const feed = this.#feeds.get(map)
+    if (feed === undefined) return false
+    this.#begin(map, feed, { from: '', revision: this.#maps.revision, isCleared: true })
+    this.#sendUnsent(map, feed, time)
+    this.#plan(time)
+    return true
   }
 
   run({ reader, end, time, outcome }: Task): void {
@@ -162,14 +192,14 @@ export class FeedTable implements Table {
     const route = reader.at < end ? readRoute(reader) : undefined
     expectEnd(reader, end)
     const former = this.#feeds.get(map)
-    setOutcome(outcome, STATUS.ok)
-    if (route === undefined) this.#feeds.delete(map)
-    else if (this.ports?.isMigrating(kindOfTarget(route), route.target) === true) setOutcome(outcome, STATUS.conflict)
-    else if (former === undefined && this.#feeds.size >= (this.ports?.limit ?? 0)) setOutcome(outcome, STATUS.full)
+    const isSame = route && former?.route.target === route.target && kindOfTarget(former.route) === kindOfTarget(route)
+    setOutcome(outcome, isSame ? STATUS.duplicate : STATUS.ok)
+    if (route && this.#ports.isMigrating(kindOfTarget(route), route.target)) setOutcome(outcome, STATUS.conflict)
+    else if (route && !former && this.#feeds.size >= this.#ports.limit) setOutcome(outcome, STATUS.full)
     else {
-      const isSame = former?.route.target === route.target && kindOfTarget(former.route) === kindOfTarget(route)
-      const unsent = isSame ? former.unsent : route.existing ? { from: '', revision: this.#maps.revision } : undefined
-      this.#feeds.set(map, { route, sharding: new HashSharding(route.shards), unsent })
+      while (!isSame && former?.unsent?.isCleared === true) this.#sendUnsent(map, former, time, true)
+      const first = route?.existing ? { from: '', revision: this.#maps.revision, isCleared: false } : undefined
+      this.#set(map, route, isSame ? former?.unsent : first)
     }
     this.#plan(time)
   }
@@ -185,18 +215,19 @@ export class FeedTable implements Table {
   query(_kind: number, reader: ByteReader, reply: ByteWriter): boolean {
     const after = reader.text(KEY_LIMIT_BYTES)
     beginAnswer(reply, STATUS.ok, 0)
-    for (const [map, { route }] of this.#sorted()
+    for (const [map, { route, unsent }] of this.#sorted()
       .filter(([name]) => compareKeys(name, after) > 0)
       .slice(0, PAGE_FEEDS)) {
       reply.text(map)
       writeRoute(reply, route)
+      reply.u8(Number(unsent !== undefined))
     }
     return true
   }
 
   advance(time: LeaderMicros): void {
     let hasMoved = false
-    for (const [map, feed] of this.#sorted()) if (this.#sendUnsent(map, feed)) hasMoved = true
+    for (const [map, feed] of this.#sorted()) if (this.#sendUnsent(map, feed, time)) hasMoved = true
     this.#plan(time + (hasMoved ? NEXT_KEYS : NEXT_TRY))
   }
 
@@ -209,6 +240,7 @@ export class FeedTable implements Table {
       if (unsent !== undefined) {
         writer.text(unsent.from)
         writer.u53(unsent.revision)
+        writer.u8(Number(unsent.isCleared))
         writer.u53(this.dueAt)
       }
       return writer.take(0)
@@ -219,9 +251,12 @@ export class FeedTable implements Table {
   load(section: ByteReader): void {
     expectVersion('feeds', section.u8(), VERSION)
     const [map, route] = [section.text(KEY_LIMIT_BYTES), readRoute(section)]
-    const unsent = section.remaining > 0 ? { from: section.text(KEY_LIMIT_BYTES), revision: section.u53() } : undefined
+    const unsent =
+      section.remaining > 0
+        ? { from: section.text(KEY_LIMIT_BYTES), revision: section.u53(), isCleared: section.u8() === 1 }
+        : undefined
     if (unsent !== undefined) this.dueAt = section.u53()
-    this.#feeds.set(map, { route, sharding: new HashSharding(route.shards), unsent })
+    this.#set(map, route, unsent)
   }
 
   #plan(time: LeaderMicros): void {
@@ -232,30 +267,47 @@ export class FeedTable implements Table {
     return [...this.#feeds].sort(([one], [other]) => compareKeys(one, other))
   }
 
-  /** Sends the next keys from before the feed. They leave half of each lane to new changes. Returns false if none fits. */
-  #sendUnsent(map: string, feed: Feed): boolean {
+  #set(map: string, route: FeedRoute | undefined, unsent: Unsent | undefined): void {
+    const feed = route && { route, sharding: new HashSharding(route.shards), unsent }
+    if (feed === undefined) this.#feeds.delete(map)
+    else this.#begin(map, feed, unsent)
+    this.#targets = new Set(this.#feeds.values().map((each) => each.route.target))
+  }
+
+  #begin(map: string, feed: Feed, unsent: Unsent | undefined): void {
+    this.#feeds.set(map, feed)
+    feed.unsent = unsent
+    const table = this.#maps.tableNamed(map)
+    if (table !== undefined) table.cleared = unsent?.isCleared === true ? unsent.revision : Number.NEGATIVE_INFINITY
+  }
+
+  /** Sends the next unsent keys. They leave half of each lane to new changes. Returns false if none fits. */
+  #sendUnsent(map: string, feed: Feed, time: LeaderMicros, isUrgent = false): boolean {
     const [{ unsent }, table] = [feed, this.#maps.tableNamed(map)]
     if (unsent === undefined) return false
     const records = table === undefined ? [] : recordsFrom(table, unsent.from, KEYS_AT_ONCE + 1)
     for (const [at, record] of records.entries()) {
-      unsent.from = DECODER.decode(table?.keyOf(record))
-      if (at === KEYS_AT_ONCE || this.#fullSince(feed, unsent.from, 2) !== undefined) return at > 0
-      if (table !== undefined && table.revisionOf(record) <= unsent.revision)
-        this.#send(feed, unsent.from, changeOfWrite(feed.route.isOfEntities, table.valueOf(record)))
+      unsent.from = textOf(spanOf(table?.keyOf(record) ?? NO_BYTES))
+      if (at === KEYS_AT_ONCE || (!isUrgent && this.#fullSince(feed, unsent.from, 2) !== undefined)) return at > 0
+      if (table === undefined || table.revisionOf(record) > unsent.revision) continue
+      if (unsent.isCleared) this.#maps.removeCleared(map, record, time)
+      else this.#send(feed, unsent.from, changeOfWrite(feed.route.isOfEntities, table.valueOf(record)))
     }
-    feed.unsent = undefined
+    this.#begin(map, feed, undefined)
     return true
   }
 
-  /** All lanes of a feed together leave most of the outbox to others. */
   #fullSince(feed: Feed, key: string, divisor: number): LeaderMicros | undefined {
-    const { target: name, shards } = feed.route
-    const lane = { shard: shardOf(feed, key, this.#partitionOf(feed, key)), name }
-    return this.ports?.fullSince(lane, 4 * Math.max(4, shards) * divisor)
+    return this.#ports.outbox.fullSince(this.#laneOf(feed, key, this.#partitionOf(feed, key)), shareOf(feed) * divisor)
   }
 
   #partitionOf({ route: { target, partitions } }: Feed, key: string): number | undefined {
-    return partitions === 0 ? undefined : partitionOf(key, this.ports?.partitionsOf(target) ?? partitions)
+    return partitions === 0 ? undefined : partitionOf(key, this.#ports.partitionsOf(target) ?? partitions)
+  }
+
+  #laneOf({ route: { target: name }, sharding }: Feed, key: string, partition: number | undefined): Lane {
+    const placed = partition === undefined ? (this.#ports.isSingle(name) ? '' : key) : String(partition)
+    return { shard: sharding.shardOf(name, placed), name }
   }
 
   #send(feed: Feed, key: string, change: FedChange | undefined): void {
@@ -268,17 +320,17 @@ export class FeedTable implements Table {
         ? encodeSend(writer, { ...PLAIN_MESSAGE, queue: target, key, headers, payload })
         : encodePublish(writer, { topic: target, partition, key, headers, payload })
     const kind = partition === undefined ? QUEUE_COMMAND.send : TOPIC_COMMAND.publish
-    this.ports?.emit(shardOf(feed, key, partition), { kind, encode })
+    this.#ports.emit(this.#laneOf(feed, key, partition), { kind, encode })
   }
 }
 
-function shardOf({ route, sharding }: Feed, key: string, partition: number | undefined): number {
-  return sharding.shardOf(route.target, partition === undefined ? (route.isSingle ? '' : key) : String(partition))
+/** All lanes of a feed together leave most of the outbox to others. */
+function shareOf({ route }: Feed): number {
+  return 4 * Math.max(4, route.shards)
 }
 
-function hasExpired(table: Memtable, record: RecordNumber, time: LeaderMicros): boolean {
-  const expiresAt = table.expiryOf(record)
-  return expiresAt !== NO_EXPIRY && expiresAt <= time
+function textOf(key: Span): string {
+  return DECODER.decode(bytesIn(key))
 }
 
 function recordsFrom(table: Memtable, from: string, limit: number): RecordNumber[] {

@@ -37,7 +37,7 @@ import type { Announcement, Task } from '../table/table.ts'
 import { Barred } from './barred.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
 import { isWithin, keysIn, type MapPart, recordsIn } from './count.ts'
-import { changeOf, lengthAfter, splicedValue, textOf } from './encoded-change.ts'
+import { changeOf, deletionsOf, lengthAfter, splicedValue, textOf } from './encoded-change.ts'
 import { Eviction } from './eviction.ts'
 import { FeedTable } from './feeds.ts'
 import { Guards } from './guards.ts'
@@ -65,6 +65,8 @@ const MOST_CACHES = 1024
 export class KeyValue {
   readonly guards: Guards = new Guards()
   readonly feeds: FeedTable = new FeedTable(this)
+  /** Set for a migration's query about a map with a feed. Expired and leased keys then have a millisecond left. */
+  isLeased: ((key: string) => boolean) | undefined
   readonly #maps: Map<string, NamedMap> = new Map()
   /** The sorted names of the maps, from the first time on that somebody lists them. */
   #sorted: SortedNames | undefined
@@ -122,17 +124,13 @@ export class KeyValue {
 
   /** About the size of all maps in a snapshot. */
   get savedBytes(): number {
-    let bytes = 0
-    for (const { table } of this.#maps.values()) bytes += table?.savedBytes ?? 0
-    return bytes
+    return this.#maps.values().reduce((bytes, { table }) => bytes + (table?.savedBytes ?? 0), 0)
   }
 
   /** Like `savedBytes`, if maps may be images. */
   get imageBytes(): number {
-    let bytes = 0
-    for (const { table } of this.#maps.values())
-      bytes += table?.isImage === true ? table.imageBytes : (table?.savedBytes ?? 0)
-    return bytes
+    const sizeOf = (table?: Memtable): number => (table?.isImage === true ? table.imageBytes : (table?.savedBytes ?? 0))
+    return this.#maps.values().reduce((bytes, { table }) => bytes + sizeOf(table), 0)
   }
 
   /** Whether any key has an expiry. */
@@ -148,8 +146,7 @@ export class KeyValue {
 
   /** Whether one of the maps that count has keys. */
   hasKeys(counts: (map: string) => boolean): boolean {
-    for (const [name, { table }] of this.#maps) if (table !== undefined && table.size > 0 && counts(name)) return true
-    return false
+    return this.#maps.values().some(({ name, table }) => table !== undefined && table.size > 0 && counts(name))
   }
 
   /**
@@ -204,7 +201,7 @@ export class KeyValue {
     this.#note(COMMAND.set, map.name, { bytes: reader.bytes, start, end })
   }
 
-  /** Executes the parts of a bundle that `readBundle` has checked, unless the map is barred or has a feed. */
+  /** Executes the parts of a bundle that `readBundle` has checked, unless the map is barred or its feed may refuse one. */
   setAll({ reader, end, time, outcome }: Task): void {
     readCondition(reader)
     let map: NamedMap
@@ -215,11 +212,12 @@ export class KeyValue {
       error.answer(outcome)
       return
     }
-    outcome.status = this.feeds.has(map.name) ? STATUS.conflict : STATUS.ok
+    outcome.status = this.feeds.mayRefuse(map.name) ? STATUS.conflict : STATUS.ok
     if (outcome.status !== STATUS.ok) return
     while (reader.at < end) {
       const start = reader.at
       this.#readKeyAndValue(reader)
+      this.feeds.writing(map, this.#key, this.#value, time)
       outcome.revision = this.revise(time)
       this.#tableOf(map).setLazily(this.#key, this.#value, outcome.revision)
       this.#note(COMMAND.set, map.name, { bytes: reader.bytes, start, end: reader.at })
@@ -239,6 +237,9 @@ export class KeyValue {
       outcome.status = isConflict ? STATUS.conflict : STATUS.absent
       outcome.revision = isConflict ? present : this.#revision
       if (!isConflict) this.guards.changed(map.name, reader.bytes, start)
+      // A migration must be able to take back a copy that has expired.
+      const expired = isConflict || !this.feeds.has(map.name) ? NONE : (map.table?.find(this.#key) ?? NONE)
+      if (expired !== NONE) this.#remove(map, expired, KEY_COMMAND.evict, time)
       return
     }
     outcome.status = STATUS.ok
@@ -327,28 +328,28 @@ export class KeyValue {
     expectEnd(reader, end)
     this.guards.cleared(map.name)
     const { table } = map
-    const size = table?.size ?? 0
+    const size = table?.uncleared ?? 0
     outcome.status = size === 0 ? STATUS.absent : STATUS.ok
     outcome.revision = size
     if (table === undefined || size === 0) return
     if (intervals.length > 0) {
       const part = { map: map.name, table, intervals }
-      outcome.revision = this.#count(
-        part,
-        (record) => table.expiryOf(record) === NO_EXPIRY || table.expiryOf(record) > time,
-      )
+      outcome.revision = this.#count(part, (record) => !table.isGone(record, time))
       if (keysIn(part) < size) {
         this.#clearPart(map, part, time)
         return
       }
     }
-    this.feeds.clearing(map, time)
-    if (size <= ANNOUNCED_KEYS) this.#noteDeletions(map.name, table, time)
-    else {
+    if (table.size <= ANNOUNCED_KEYS) {
+      for (const deletion of deletionsOf(table)) {
+        this.revise(time)
+        this.#note(COMMAND.delete, map.name, deletion)
+      }
+    } else {
       this.revise(time)
       this.#changes.forget(map.name)
     }
-    this.#drop(map)
+    if (!this.feeds.clears(map.name, time)) this.#drop(map)
     this.mapCleared(map.name)
   }
 
@@ -446,7 +447,7 @@ export class KeyValue {
 
   /** Whether the feed of a map refuses a write of the present key. The outcome then says why. */
   #hasNoRoom({ name }: NamedMap, time: LeaderMicros, outcome: Outcome, stored?: () => Span): boolean {
-    const isAsked = this.feeds.has(name) && !this.#isChecked
+    const isAsked = !this.#isChecked && this.feeds.mayRefuse(name)
     return isAsked && this.feeds.refuses(name, this.#key, { time, outcome }, stored ?? this.#value)
   }
 
@@ -510,6 +511,7 @@ export class KeyValue {
    */
   beginQuery(time: LeaderMicros, now: (() => LeaderMicros) | undefined): void {
     this.hiddenExpiry = NO_EXPIRY
+    this.isLeased = undefined
     this.#queryTime = time
     this.#queryClock = now
   }
@@ -592,7 +594,10 @@ export class KeyValue {
       const table = this.#maps.get(name)?.table
       if (table === undefined || table.size === 0) return []
       const isLive = (record: RecordNumber): boolean => this.#ttlOf(table, record) !== undefined
-      return { name, keys: owner.version === 0 ? table.size : this.#count({ map: name, table, intervals }, isLive) }
+      return {
+        name,
+        keys: owner.version === 0 ? table.uncleared : this.#count({ map: name, table, intervals }, isLive),
+      }
     })
     answerSizes(reply, this.#revision, sizes.slice(0, limit))
     return true
@@ -695,12 +700,18 @@ export class KeyValue {
   /** Deletes a record, and tells the watches. */
   #remove(map: NamedMap, record: RecordNumber, kind: number, time: LeaderMicros): void {
     const table = this.#tableOf(map)
+    const isCleared = table.isCleared(record)
     this.feeds.removing(map, record, kind === COMMAND.delete ? 'delete' : 'evicted', time)
     table.writeKey(record, REMOVED_KEY)
     const encoded = REMOVED_KEY.lend()
     table.delete(record, this.revise(time))
     this.#review(map)
-    this.#note(kind, map.name, spanOf(encoded))
+    if (!isCleared) this.#note(kind, map.name, spanOf(encoded))
+  }
+
+  /** Removes a record that a `clear` has left to the feed of its map. */
+  removeCleared(map: string, record: RecordNumber, time: LeaderMicros): void {
+    this.#remove(this.#named(map), record, COMMAND.delete, time)
   }
 
   /** Notes the first expiry of a map that has changed, and whether the map is empty now. */
@@ -717,6 +728,9 @@ export class KeyValue {
 
   /** Returns the remaining time of a record for a query: 0 if it has no expiry, and undefined if it has expired. */
   #ttlOf(table: Memtable, record: RecordNumber): number | undefined {
+    if (table.isCleared(record)) return undefined
+    const isLeased = this.isLeased?.(DECODER.decode(table.keyOf(record)))
+    if (isLeased === true || (isLeased === false && table.isGone(record, this.now()))) return 1
     const expiresAt = table.expiryOf(record)
     if (expiresAt === NO_EXPIRY) return 0
     if (expiresAt > this.now()) return ttlAt(expiresAt, this.#queryTime)
@@ -780,17 +794,6 @@ export class KeyValue {
     this.#review(map)
     this.#maps.delete(map.name)
     this.#sorted?.delete(map.name)
-  }
-
-  #noteDeletions(map: string, table: Memtable, time: LeaderMicros): void {
-    table.scan({ from: spanOf(NO_BYTES), until: spanOf(NO_BYTES) }, false, (record) => {
-      const key = table.keyOf(record)
-      const encoded = new ByteWriter(key.length + 4)
-      encoded.blob(key)
-      this.revise(time)
-      this.#note(COMMAND.delete, map, spanOf(encoded.take(0)))
-      return true
-    })
   }
 
   #readKeyAndValue(reader: ByteReader): void {

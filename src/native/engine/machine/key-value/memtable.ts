@@ -1,7 +1,7 @@
 /** A memtable is an ordered map from keys to values in memory. It can be frozen while writes go on. */
 
 import { assert } from '../../../../base/assert.ts'
-import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { type ByteReader, type ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { bytesIn, compareSpans, copySpan, isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type ExpiryTime, NO_EXPIRY } from '../../../format/command/key.ts'
@@ -63,6 +63,8 @@ export interface LoadedRecord {
  * Values are copied, because a view would keep the whole log entry, and the network's buffer around it, in memory.
  */
 export class Memtable {
+  /** A `clear` has deleted the records up to this revision. They stay until the feed of the map has sent them. */
+  cleared: number = Number.NEGATIVE_INFINITY
   readonly #hash: KeyHash
   readonly #keyChanged: (key: Uint8Array) => void
   readonly #records: RecordStore
@@ -153,6 +155,24 @@ export class Memtable {
   /** The record that expires first, the same on all replicas; {@link NONE} if none expires. */
   get firstToExpire(): RecordNumber {
     return this.#expiries.first
+  }
+
+  isCleared(record: RecordNumber): boolean {
+    return this.cleared > 0 && this.revisionOf(record) <= this.cleared
+  }
+
+  /** The number of records that are not cleared. */
+  get uncleared(): number {
+    let count = this.cleared > 0 ? 0 : this.size
+    const all = { from: spanOf(NO_BYTES), until: spanOf(NO_BYTES) }
+    if (this.cleared > 0) this.scan(all, false, (record) => this.isCleared(record) || ++count > 0)
+    return count
+  }
+
+  /** Whether a record counts as absent: it has expired by this time, or was cleared. */
+  isGone(record: RecordNumber, time: number): boolean {
+    const expiresAt = this.expiryOf(record)
+    return (expiresAt !== NO_EXPIRY && expiresAt <= time) || this.isCleared(record)
   }
 
   expiryOf(record: RecordNumber): ExpiryTime {

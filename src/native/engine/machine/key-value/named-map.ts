@@ -22,8 +22,7 @@ export interface NamedMap {
 /** Finds the record of a key; {@link NONE} if the key is absent, or has expired by this time. */
 export function findIn({ table }: NamedMap, key: Key, time: LeaderMicros): RecordNumber {
   const record = table?.find(key) ?? NONE
-  const expiresAt = table === undefined || record === NONE ? NO_EXPIRY : table.expiryOf(record)
-  return expiresAt !== NO_EXPIRY && expiresAt <= time ? NONE : record
+  return record === NONE || table?.isGone(record, time) === true ? NONE : record
 }
 
 /** Returns the revision of a key; 0 if the key is absent. */

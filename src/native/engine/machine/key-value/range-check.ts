@@ -22,8 +22,8 @@ export function expectedUntil(
   let firstExpiry = Number.POSITIVE_INFINITY
   for (const { from, until } of ranges) {
     table?.scan({ from: spanOf(ENCODER.encode(from)), until: spanOf(ENCODER.encode(until)) }, false, (record) => {
+      if (table.isGone(record, time)) return true
       const expiresAt = table.expiryOf(record)
-      if (expiresAt !== NO_EXPIRY && expiresAt <= time) return true
       if (expiresAt !== NO_EXPIRY) firstExpiry = Math.min(firstExpiry, expiresAt)
       present.add(table.keyOf(record), table.revisionOf(record))
       return present.count <= digest.count

@@ -162,7 +162,8 @@ export class MigrationAnswers {
   #scan(query: Uint8Array, reply: ByteWriter): void {
     const { keyValue, leases } = this.#tables
     const map = this.#open(query, QUERY.scan).text(KEY_LIMIT_BYTES)
-    const isLeased = leases.hasAttached ? (key: string): boolean => leases.isAttached(map, key) : undefined
+    const isLeased =
+      !this.#showsEnding(map) && leases.hasAttached ? (key: string): boolean => leases.isAttached(map, key) : undefined
     if (!keyValue.scan(new ByteReader(query, 1), reply, isLeased)) throw malformed('a scan has invalid fields')
   }
 
@@ -172,10 +173,18 @@ export class MigrationAnswers {
     while (reader.remaining > 0 && reply.length < PAGE_BYTES) {
       const query = reader.blob()
       const place = this.#open(query, QUERY.get)
-      if (leases.isAttached(place.text(), place.text())) beginAnswer(answer, STATUS.absent, keyValue.revision)
+      const [map, key] = [place.text(), place.text()]
+      if (!this.#showsEnding(map) && leases.isAttached(map, key)) beginAnswer(answer, STATUS.absent, keyValue.revision)
       else if (!keyValue.get(new ByteReader(query, 1), answer)) throw malformed('a get has invalid fields')
       reply.blob(answer.lend())
     }
+  }
+
+  /** Lets the next read show the keys whose end a feed has yet to send: see `MovedKey`. False for a map without one. */
+  #showsEnding(map: string): boolean {
+    const { keyValue, leases } = this.#tables
+    keyValue.isLeased = keyValue.feeds.has(map) ? (key) => leases.isAttached(map, key) : undefined
+    return keyValue.isLeased !== undefined
   }
 
   /** Checks a query about keys, and returns a reader of its body. */

@@ -5,6 +5,7 @@ import { isTroupeError } from '../../../../base/error.ts'
 import { CHILD_RESULT_LIMIT_BYTES, KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { readStoredLoss } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, isCommitted, STATUS } from '../../../format/command/command.ts'
+import { FEED_COMMAND } from '../../../format/command/feed.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
 import type { Level } from '../../../format/command/level.ts'
@@ -31,6 +32,7 @@ type Loader = (tables: MigratedTables, part: Task) => void
 const OF_MAPS = [COMMAND.set, COMMAND.delete, COMMAND.clear, KEY_COMMAND.put]
 const ORDINARY: ReadonlySet<number> = new Set([
   ...OF_MAPS,
+  FEED_COMMAND,
   QUEUE_COMMAND.configure,
   QUEUE_COMMAND.pause,
   LEASE_COMMAND.grant,

@@ -227,6 +227,10 @@ export class QueueTable implements Table, QueueView {
     return this.#queues.look(name)
   }
 
+  isSingle(name: string): boolean {
+    return this.#queues.settingsOf(name)?.single === true
+  }
+
   page(after: string, limit: number): readonly QueueFacts[] {
     return this.#queues.page(after, limit)
   }

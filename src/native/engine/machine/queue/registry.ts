@@ -94,6 +94,10 @@ export class QueueRegistry {
     return known instanceof QueueState ? known : new QueueState(name, this.#context, known)
   }
 
+  settingsOf(name: string): QueueRules | undefined {
+    return this.#queues.get(name)?.settings
+  }
+
   add(state: QueueState): void {
     if (!this.#queues.has(state.name)) this.#sorted?.add(state.name)
     this.#queues.set(state.name, state)

@@ -3,7 +3,7 @@
 import type { ByteReader } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { COMMAND, expectEnd, isCommitted, RESOLUTIONS, STATUS } from '../../../format/command/command.ts'
-import { FEED_COMMAND } from '../../../format/command/feed.ts'
+import { FEED_COMMAND, FEED_RECORDS } from '../../../format/command/feed.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { hasLifetime, KEY_COMMAND } from '../../../format/command/key.ts'
@@ -194,7 +194,8 @@ function take(task: ShardTask, { intervals }: Tables, shard: ShardParts): void {
 }
 
 /** Executes a command from the outbox of another shard, once and in the order of its lane; see `Inbox`. */
-function runCarried(task: ShardTask, { outbox: { inbox } }: Tables, { runForeign }: ShardParts): void {
+function runCarried(task: ShardTask, tables: Tables, { runForeign }: ShardParts): void {
+  const { inbox } = tables.outbox
   const { reader, end, outcome } = task
   const shard = reader.u32()
   inbox.settle(shard, reader.u53())
@@ -208,8 +209,27 @@ function runCarried(task: ShardTask, { outbox: { inbox } }: Tables, { runForeign
     setOutcome(outcome, sequence <= last ? STATUS.duplicate : STATUS.conflict, last)
     return
   }
-  runForeign(kind, reader, end)
+  if (kind === FEED_RECORDS && task.level >= LEVEL_0_6) runRecords(task, tables, runForeign)
+  else runForeign(kind, reader, end)
   if (outcome.status === STATUS.full) return
   inbox.admit(source, sequence)
   setOutcome(outcome, STATUS.ok, sequence)
+}
+
+function runRecords(task: ShardTask, tables: Tables, runForeign: Run): void {
+  const { reader, end, outcome } = task
+  reader.skipText()
+  for (const first = reader.at; reader.at < end; reader.at = task.end) {
+    const [isFirst, kind, start] = [reader.at === first, reader.u8(), reader.skipBlob(end - reader.at - 4)]
+    const recordEnd = reader.at
+    reader.at = start
+    runForeign(kind, reader, recordEnd)
+    task.kind = kind
+    task.end = recordEnd
+    if (outcome.status !== STATUS.full) continue
+    if (isFirst) return
+    reader.at = start
+    tables.of(kind).apply(task)
+  }
+  outcome.status = STATUS.ok
 }

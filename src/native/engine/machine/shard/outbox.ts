@@ -6,7 +6,8 @@ import { Ring } from '../../../../base/collection/ring.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { ANONYMOUS, COMMAND, encodeHead, expectEnd, STATUS } from '../../../format/command/command.ts'
-import type { Level } from '../../../format/command/level.ts'
+import { FEED_RECORDS } from '../../../format/command/feed.ts'
+import { LEVEL_0_6, type Level } from '../../../format/command/level.ts'
 import type { Part } from '../../../format/command/transaction.ts'
 import { FormerInbox } from '../former/relay.ts'
 import { SINCE } from '../former/rules.ts'
@@ -21,12 +22,16 @@ const LANE_SHARE = 16
 /** The longest body of an emitted command: a value with its key and headers. */
 const BODY_LIMIT_BYTES: number = VALUE_LIMIT_BYTES + 262_144
 const SHORT_BYTES = 200
+/** A command gathers the records of a feed up to this length. */
+const GATHERED_BYTES = 32_768
+/** The place of its kind in the body of a command with a shared sequence. */
+const KIND_AT = 16
 /** The formats of a section. Version 3 adds sequences that all lanes share, and is written once there are some. */
 const [VERSION, SHARED_VERSION] = [2, 3]
 /** The length that a section does not exceed. A larger record has a section of its own. */
 const FULL_BYTES = 59_000
 /** The kinds of records, which are their first bytes. A lane comes before its commands. */
-const RECORD = { lane: 1, pending: 2, source: 3, emitted: 4, settled: 5, received: 6 } as const
+const RECORD = { lane: 1, pending: 2, source: 3, emitted: 4, settled: 5, received: 6, refused: 7 } as const
 /**
  * All lanes share one sequence from level 3 on, which begins above this number. Below level 3, each lane has a sequence
  * of its own, which never reaches it.
@@ -39,7 +44,10 @@ const NO_LANE: Lane = { shard: 0, name: '' }
 /** The number that stands for all shards for which nothing is pending. */
 const EVERY_OTHER = -1
 
-type Pending = ReturnType<OutboxView['pending']>[number]
+interface Pending {
+  sequence: number
+  body: Uint8Array
+}
 
 interface OpenLane extends Lane {
   /** The sequence of the next command that an entry below level 3 emits on this lane. */
@@ -50,6 +58,8 @@ interface OpenLane extends Lane {
   readonly pending: Ring<Pending>
   bytes: number
   isOver: boolean
+  /** Has the body of the last command, while that gathers records. */
+  gathering: ByteWriter | undefined
 }
 
 /**
@@ -63,7 +73,7 @@ interface OpenLane extends Lane {
  *   once everything before it on its lane has been executed: see `Inbox`.
  * - `relay`: the same for a command that an old entry has emitted: see `FormerInbox`.
  * - `relayed` `[target shard u32, name text, sequence u53]`: the target has executed everything up to there, so the
- *   outbox drops it.
+ *   outbox drops it. On the lane of a feed, `[refused u53]` may follow: the target has no room for that command.
  *
  * `carry` and `relay` answer `ok` whatever the inner command answers, except for `full`: then nothing was executed, and
  * the command stays in the outbox and is sent again, because no caller is left to be told. They answer `duplicate` for
@@ -87,6 +97,9 @@ export class OutboxTable implements Table, OutboxView {
   readonly #waiting: Set<OpenLane> = new Set()
   /** The lanes that have got commands since the last `takeFilled`. */
   readonly #filled: Set<OpenLane> = new Set()
+  /** The lanes of feeds whose first command has found its target full. */
+  readonly #refused: Set<OpenLane> = new Set()
+  isFed: OutboxView['isFed'] = () => false
   readonly formerInbox: FormerInbox
   readonly inbox: Inbox
   /** The last number of the sequence that all lanes share in log entries from level 3 on; 0 before the first. */
@@ -133,12 +146,13 @@ export class OutboxTable implements Table, OutboxView {
   }
 
   pending(lane: Lane, limit: number, after = 0): readonly Pending[] {
-    const waiting = lane.isOver === true ? undefined : this.#lanes.get(keyOf(lane))?.pending
+    const open = lane.isOver === true ? undefined : this.#lanes.get(keyOf(lane))
+    const [waiting, growing] = [open?.pending, growingOf(open)]
     const found: Pending[] = []
     for (let at = 0; found.length < limit; at++) {
       const next = waiting?.at(at)
       // Let a command with a shared sequence wait for those that the lane numbered itself, which it could overtake.
-      if (next === undefined || isShared(next) !== isShared(waiting?.at(0) ?? next)) break
+      if (next === undefined || next === growing || isShared(next) !== isShared(waiting?.at(0) ?? next)) break
       if (next.sequence > after) found.push(next)
     }
     return found
@@ -168,9 +182,11 @@ export class OutboxTable implements Table, OutboxView {
     if (kind !== COMMAND.relayed) return
     const lane = { shard: reader.u32(), name: reader.text(KEY_LIMIT_BYTES) }
     const sequence = reader.u53()
+    const refused = task.level >= LEVEL_0_6 && reader.at < end ? reader.u53() : undefined
     expectEnd(reader, end)
     const sent = this.#lanes.get(keyOf(lane))
     setOutcome(outcome, this.#drop(sent, sequence) ? STATUS.ok : STATUS.absent, sequence)
+    if (sent !== undefined && refused !== undefined && sent.pending.at(0)?.sequence === refused) this.#refused.add(sent)
     if (sent?.pending.length === 0 && task.level >= SINCE.sharedSequences) this.#forget(sent)
   }
 
@@ -188,7 +204,7 @@ export class OutboxTable implements Table, OutboxView {
       outcome.status = this.#hasRoom(lane, 1) ? STATUS.ok : STATUS.full
       return
     }
-    const isFull = this.#count >= this.#limits.pending || this.#bytes >= this.#limits.pendingBytes
+    const isFull = !this.#fits(this.#count, this.#bytes, 1) && this.#isFullWithoutFeeds()
     const lanes = level >= SINCE.sharedSequences ? this.#waiting : this.#lanes
     const hasRoom = lane === undefined ? lanes.size < this.#limits.lanes : this.#hasRoom(lane, LANE_SHARE)
     outcome.status = isFull || !hasRoom ? STATUS.full : STATUS.ok
@@ -206,6 +222,46 @@ export class OutboxTable implements Table, OutboxView {
     writer.u8(kind)
     encode(writer)
     this.#emit(shard, writer.copy(), level)
+  }
+
+  /** Emits the record of a feed. While its lane is busy, it joins the last command, which no leader sends yet. */
+  gather({ shard, name }: Lane, { kind, encode }: Part, level: Level): void {
+    const add = (writer: ByteWriter): void => {
+      writer.u8(kind)
+      const start = writer.length
+      writer.u32(0)
+      encode(writer)
+      writer.patchU32(start, writer.length - start - 4)
+    }
+    const lane = this.#lanes.get(keyOf({ shard, name }))
+    const last = growingOf(lane)
+    if (lane === undefined || last === undefined) {
+      const first = (writer: ByteWriter): void => {
+        writer.text(name)
+        add(writer)
+      }
+      this.emit(shard, { kind: FEED_RECORDS, encode: first }, level)
+      return
+    }
+    lane.gathering ??= new ByteWriter(Math.min(16 * last.body.length, GATHERED_BYTES))
+    const writer = lane.gathering
+    if (writer.length === 0) writer.raw(last.body)
+    add(writer)
+    // A backup tells by its sequence whether a target has a change that the source lacks.
+    lane.last = last.sequence = ++this.#emitted
+    writer.patchU32(0, last.sequence >>> 0)
+    writer.patchU32(4, Math.floor(last.sequence / 2 ** 32))
+    lane.bytes += writer.length - last.body.length
+    this.#bytes += writer.length - last.body.length
+    last.body = writer.bytes.subarray(0, writer.length)
+  }
+
+  /** Deletions may fill the lanes of feeds beyond all limits. The commands that empty their targets must still pass. */
+  #isFullWithoutFeeds(): boolean {
+    let [count, bytes] = [0, 0]
+    for (const lane of this.#waiting)
+      if (!this.isFed(lane.name)) [count, bytes] = [count + lane.pending.length, bytes + lane.bytes]
+    return !this.#fits(count, bytes, 1)
   }
 
   /**
@@ -238,10 +294,16 @@ export class OutboxTable implements Table, OutboxView {
     return sequence
   }
 
-  /** The sequence of the first command of a lane that has no room within this share. It is also the command's time. */
+  /** The time of the first command of a lane that has no room within this share; 0 if its target is full. */
   fullSince(lane: Lane, share: number): LeaderMicros | undefined {
     const open = this.#lanes.get(keyOf(lane))
+    if (open !== undefined && this.#refused.has(open)) return 0
     return this.#hasRoom(open, share) ? undefined : open?.pending.at(0)?.sequence
+  }
+
+  /** Whether `fullSince` surely finds room in each lane. */
+  isRoomy(share: number): boolean {
+    return this.#refused.size === 0 && this.#fits(this.#count, this.#bytes, share)
   }
 
   query(): boolean {
@@ -251,21 +313,26 @@ export class OutboxTable implements Table, OutboxView {
   advance(): void {}
 
   /**
-   * Returns the content of the outbox for a snapshot. The emitted commands are not copied, because they never change.
+   * Returns the content of the outbox for a snapshot. Only commands that gather are copied, because no other changes.
    */
   freeze(): FrozenTable {
     const lanes = Array.from(this.#lanes.values(), (lane) => ({
       shard: lane.shard,
       name: lane.name,
       next: lane.next,
-      pending: lane.pending.toArray(),
+      pending: lane.pending
+        .toArray()
+        .map((each) => (each === growingOf(lane) ? { ...each, body: each.body.slice() } : each)),
     }))
     const shared = this.#emitted > 0 ? [[RECORD.emitted, NO_LANE, this.#emitted] as const] : []
+    const refused = [...this.#lanes.values()].flatMap((lane) =>
+      this.#refused.has(lane) ? [[RECORD.refused, lane, 0] as const] : [],
+    )
     const received = Array.from(this.inbox.records(), ([lane, shard, sequence]) => {
       return [lane === undefined ? RECORD.settled : RECORD.received, lane ?? { shard, name: '' }, sequence] as const
     })
     const sources = Array.from(this.formerInbox.lanes, ({ lane, next }) => [RECORD.source, lane, next] as const)
-    return { sections: () => encodeSections(lanes, sources, [...shared, ...received]), release(): void {} }
+    return { sections: () => encodeSections(lanes, sources, [...shared, ...received, ...refused]), release(): void {} }
   }
 
   load(section: ByteReader, renewal?: Renewal): void {
@@ -281,6 +348,7 @@ export class OutboxTable implements Table, OutboxView {
       else if (record === RECORD.emitted) this.#emitted = section.u53()
       else if (record === RECORD.settled) this.inbox.settle(lane.shard, section.u53())
       else if (record === RECORD.received) this.inbox.admit(lane, section.u53())
+      else if (record === RECORD.refused && section.u53() === 0) this.#refused.add(this.#laneOf(lane))
       else throw malformed(`the part of a snapshot with the outbox has a record of the unknown kind ${record}`)
     }
   }
@@ -296,7 +364,16 @@ export class OutboxTable implements Table, OutboxView {
     const key = keyOf({ shard, name })
     let lane = this.#lanes.get(key)
     if (lane === undefined) {
-      lane = { shard, name, next: 1, last: 0, pending: new Ring(Number.POSITIVE_INFINITY), bytes: 0, isOver: false }
+      lane = {
+        shard,
+        name,
+        next: 1,
+        last: 0,
+        pending: new Ring(Number.POSITIVE_INFINITY),
+        bytes: 0,
+        isOver: false,
+        gathering: undefined,
+      }
       this.#lanes.set(key, lane)
     }
     return lane
@@ -309,12 +386,16 @@ export class OutboxTable implements Table, OutboxView {
   }
 
   #hasRoom(lane: OpenLane | undefined, share: number): boolean {
-    const { pending, pendingBytes } = this.#limits
-    return lane === undefined || (lane.pending.length < pending / share && lane.bytes < pendingBytes / share)
+    return lane === undefined || this.#fits(lane.pending.length, lane.bytes, share)
+  }
+
+  #fits(count: number, bytes: number, share: number): boolean {
+    return count < this.#limits.pending / share && bytes < this.#limits.pendingBytes / share
   }
 
   #keep(lane: OpenLane, pending: Pending): void {
     lane.pending.push(pending)
+    lane.gathering = undefined
     if (lane.pending.length === 1) this.#waiting.add(lane)
     this.#filled.add(lane)
     lane.bytes += pending.body.length
@@ -339,14 +420,24 @@ export class OutboxTable implements Table, OutboxView {
       this.#waiting.delete(lane)
       this.#filled.delete(lane)
     }
-    if (dropped > 0) this.version++
-    return dropped > 0
+    if (dropped === 0) return false
+    // A command that has gathered records may be closed now.
+    if (waiting.at(0)?.body[KIND_AT] === FEED_RECORDS) this.#filled.add(lane)
+    this.#refused.delete(lane)
+    this.version++
+    return true
   }
 }
 
 function skipRecord(record: number, section: ByteReader): void {
   if (record === RECORD.pending) section.skipBlob()
   else section.u53()
+}
+
+/** Returns the command of a lane that still gathers records. The first one never does, so a quiet feed has no delay. */
+function growingOf(lane: OpenLane | undefined): Pending | undefined {
+  const last = lane !== undefined && lane.pending.length > 1 ? lane.pending.at(lane.pending.length - 1) : undefined
+  return last?.body[KIND_AT] === FEED_RECORDS && last.body.length < GATHERED_BYTES && isShared(last) ? last : undefined
 }
 
 function isShared({ sequence }: Pending): boolean {
@@ -405,11 +496,12 @@ export function encodeRelay(writer: ByteWriter, source: number, body: Uint8Array
 /**
  * Encodes the command that tells the sending shard that the lane's shard has executed everything up to this sequence.
  */
-export function encodeRelayed(writer: ByteWriter, { shard, name }: Lane, sequence: number): void {
+export function encodeRelayed(writer: ByteWriter, { shard, name }: Lane, sequence: number, refused?: number): void {
   encodeHead(writer, COMMAND.relayed, ANONYMOUS)
   writer.u32(shard)
   writer.text(name)
   writer.u53(sequence)
+  if (refused !== undefined) writer.u53(refused)
 }
 
 /** The commands of one sending shard that the inbox has executed. */

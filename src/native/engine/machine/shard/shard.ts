@@ -260,8 +260,7 @@ export class Shard implements Machine {
 
   willRun(command: Uint8Array, time: LeaderMicros, willTake: WillTake): boolean {
     if (this.#tables.intents.size > 0 || this.#tables.marks.mayBar(command)) return false
-    // A feed may refuse this command, or the one before it.
-    if (this.#tables.migration.engine !== undefined || !this.#keyValue.feeds.isEmpty) return false
+    if (this.#tables.migration.engine !== undefined || this.#keyValue.feeds.mayBar(command)) return false
     // The keys of an interval may move to another shard at any time.
     return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), willTake)
   }

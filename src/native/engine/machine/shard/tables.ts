@@ -121,12 +121,18 @@ export class Tables implements LeaderView {
   }
 
   #connectFeeds(limit: number): void {
-    this.keyValue.feeds.ports = {
+    const { outbox, keyValue, migration } = this
+    outbox.isFed = this.topics.isFed = (name) => keyValue.feeds.sendsTo(name)
+    keyValue.feeds.ports = {
       limit,
-      emit: (shard, part) => this.outbox.emit(shard, part, this.level),
-      fullSince: (lane, share) => this.outbox.fullSince(lane, share),
+      outbox,
+      emit: (lane, part) => {
+        // The items of a migration are no changes.
+        if (migration.engine?.state !== 'filling') outbox.gather(lane, part, this.level)
+      },
       partitionsOf: (topic) => this.topics.partitionsOf(topic),
-      isMigrating: (kind, name) => this.migration.ownBar(kind, name) !== undefined,
+      isSingle: (queue) => this.queues.isSingle(queue),
+      isMigrating: (kind, name) => migration.engine === undefined && migration.ownBar(kind, name) !== undefined,
     }
   }
 

@@ -2,6 +2,7 @@
 
 import type { ByteReader } from '../../../../base/binary/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
+import { FEED_RECORDS } from '../../../format/command/feed.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Lane } from './leader-view.ts'
@@ -22,7 +23,7 @@ export function keyOf({ shard, name }: Lane): string {
 export function laneNameOf(kind: number, reader: ByteReader): string {
   if (kind === INTENT_COMMAND.finish || kind === INTENT_COMMAND.sweep)
     return reader.bytes[reader.at] === 1 ? RANGE_LANE : ''
-  const table = tableOf(kind)
+  const table = kind === FEED_RECORDS ? TABLE.queue : tableOf(kind)
   const isOfChild = kind === QUEUE_COMMAND.arrive || kind === QUEUE_COMMAND.childLost
   if ((table !== TABLE.queue && table !== TABLE.topic) || isOfChild) return ''
   const { at } = reader

@@ -218,6 +218,8 @@ export interface OutboxView {
     limit: number,
     after?: number,
   ): readonly { readonly sequence: number; readonly body: Uint8Array }[]
+  /** Whether a feed sends to the queue or topic with this name. */
+  isFed(name: string): boolean
   /** Returns a sequence up to which that shard has executed everything that was emitted for it. */
   settled(shard: number, isExact?: boolean): number
   /** A sequence that no emitted command exceeds. */

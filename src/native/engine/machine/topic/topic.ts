@@ -110,6 +110,9 @@ export class TopicTable implements Table, TopicView {
     for (const { partitions } of this.#topics.values()) for (const { log } of partitions?.values() ?? []) yield log
   }
 
+  /** Whether a feed sends to a topic. No client renews its rules, so it is never idle. */
+  isFed: (name: string) => boolean = () => false
+
   /** The number of partitions of a topic that has rules. */
   partitionsOf(name: string): number | undefined {
     const topic = this.#topics.get(name)
@@ -415,7 +418,7 @@ export class TopicTable implements Table, TopicView {
   #sweep(time: LeaderMicros, level: Level): void {
     for (const [name, topic] of this.#topics) {
       const partitions = [...(topic.partitions?.values() ?? [])]
-      if (topic.used === 0) topic.used = time
+      if (topic.used === 0 || this.isFed(name)) topic.used = time
       if (!isIdle(topic, time, level)) continue
       if (level >= LEVEL_0_6 && partitions.length > 0) {
         // Only its partition can tell a group that records are lost. So `trim` forgets it, once no group is behind.

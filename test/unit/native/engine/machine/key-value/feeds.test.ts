@@ -1,0 +1,96 @@
+import { expect, test } from 'vitest'
+import { defineTopic } from '../../../../../../src/entry/index.ts'
+import { encodeRelayed } from '../../../../../../src/native/engine/machine/shard/outbox.ts'
+import { SHARD_LIMITS, Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
+import { FEED_COMMAND, writeRoute } from '../../../../../../src/native/format/command/feed.ts'
+import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { encodeTopicConfigure, TOPIC_COMMAND, TOPIC_QUERY } from '../../../../../../src/native/format/command/topic.ts'
+import { emitPart } from '../../../../../../src/native/format/command/transaction.ts'
+import { part, together } from '../lease/operations.ts'
+import { applyEntry, batchOf, bytes, clearing, command, contents, deleting, setting } from '../operations.ts'
+
+const LIMITS = { ...SHARD_LIMITS, pendingBytes: 32_000 }
+const KEYS = Array.from({ length: 900 }, (_, at) => `k${1000 + at}`)
+const LANE = { shard: 0, name: 'changes' }
+const feeding = command(FEED_COMMAND, (writer) => {
+  writer.text('m')
+  writeRoute(writer, { target: LANE.name, shards: 1, partitions: 1, isOfEntities: false, existing: false })
+})
+const run = (shard: Shard, time: number, ...commands: Uint8Array[]) => applyEntry(shard, batchOf(time, commands, LEVEL))
+
+function filled(): Shard {
+  const shard = new Shard(LIMITS)
+  run(shard, 1, ...KEYS.map((key) => setting(key, 1)))
+  run(shard, 1, feeding)
+  return shard
+}
+
+/** Takes all records out of the outbox, and returns their keys and kinds. */
+function take(shard: Shard, time: number): string[] {
+  const [first] = shard.view.outbox.pending(LANE, 1)
+  if (first === undefined) return []
+  const found = [
+    ...Buffer.from(first.body)
+      .toString('latin1')
+      .matchAll(/(k\d{4}).*?(set|delete)/gs),
+  ]
+  run(
+    shard,
+    time,
+    bytes((writer) => encodeRelayed(writer, LANE, first.sequence)),
+  )
+  return [...found.map(([, key, kind]) => `${key} ${kind}`), ...take(shard, time)]
+}
+
+test('a large `clear` hides all keys at once, and sends them as the outbox has room, also after a snapshot', () => {
+  const old = filled()
+  expect(run(old, 2, clearing(), clearing()).map(({ revision }) => revision)).toEqual([900, 0])
+  const shard = new Shard(LIMITS)
+  shard.restore(old.freeze().chunks())
+  expect(contents(shard)).toEqual([])
+  run(shard, 2, setting('k1899', 2))
+  const sent = take(shard, 2)
+  expect(sent.length).toBeLessThan(50)
+  for (let second = 1; second < 100; second++) {
+    run(shard, second * 1e6, deleting('absent'))
+    sent.push(...take(shard, second * 1e6))
+  }
+  expect(sent.toSorted()).toEqual([...KEYS.map((key) => `${key} delete`), 'k1899 set'])
+  expect(sent.indexOf('k1899 set')).toBe(sent.indexOf('k1899 delete') + 1)
+  expect(contents(shard)).toEqual([['k1899', 2]])
+})
+
+test("the deletions of a map leave room in the outbox for the commands of its feed's consumer", () => {
+  const shard = filled()
+  run(shard, 2, ...KEYS.map((key) => deleting(key)))
+  expect(run(shard, 2, together([emitPart(7, part(setting('a', 1)))]))).toMatchObject([{ status: 'ok' }])
+})
+
+test('a snapshot keeps its records while later ones join their command', () => {
+  const old = filled()
+  run(old, 2, ...KEYS.slice(0, 3).map((key) => setting(key, 2)))
+  const [digest, frozen] = [old.digest(), old.freeze()]
+  run(old, 2, setting('k1003', 2))
+  const shard = new Shard(LIMITS)
+  shard.restore(frozen.chunks())
+  expect(shard.digest()).toBe(digest)
+  run(shard, 2, setting('k1003', 2))
+  expect(shard.digest()).toBe(old.digest())
+})
+
+test('the topic of a feed keeps its rules through quiet days', () => {
+  const shard = filled()
+  const { rules } = defineTopic('changes', { partitions: 1, retention: '1h' })
+  run(
+    shard,
+    2,
+    command(TOPIC_COMMAND.topicConfigure, (writer) => encodeTopicConfigure(writer, 'changes', rules)),
+  )
+  for (let day = 1; day < 5; day++) run(shard, day * 86_400e6, deleting('absent'))
+  const topics = bytes((writer) => {
+    writer.u8(TOPIC_QUERY.topics)
+    writer.text('')
+    writer.u32(10)
+  })
+  expect(Buffer.from(shard.query(topics)).includes('changes')).toBe(true)
+})
