@@ -38,8 +38,13 @@ const TIMEOUT_MS: Millis = 5000
  * because they could fill the outbox.
  */
 const REPORT_MS: Millis = 100
-/** How long the report for a feed waits. Meanwhile, its next records gather in one command. */
-const GATHER_MS: Millis = 15
+/**
+ * The lanes of feeds report at the multiples of this time, so that their commands share log entries and syncs. Meanwhile,
+ * the next records of a lane gather in one command.
+ */
+const GATHER_MS: Millis = 50
+/** So many commands of a feed are reported at once, because they could fill its lane. */
+const GATHERED = 8
 /** Up to this size a command is copied from a common writer, which costs less than a new one. */
 const SHORT_BYTES = 128
 
@@ -163,8 +168,8 @@ export class OutboxRelay {
     progress.through = through
     progress.unreported += count
     this.#send(progress)
-    if (this.#ports.outbox().isFed(progress.lane.name)) {
-      this.#ports.scheduler.at(this.#ports.clock.now() + GATHER_MS, () => {
+    if (progress.unreported < GATHERED && this.#ports.outbox().isFed(progress.lane.name)) {
+      this.#ports.scheduler.at(Math.ceil(this.#ports.clock.now() / GATHER_MS) * GATHER_MS, () => {
         if (this.#lanes.get(progress.lane) !== progress || progress.unreported === 0) return
         if (this.#ports.isActive()) this.#report(progress)
         else this.#reported(progress)

@@ -243,7 +243,8 @@ export class OutboxTable implements Table, OutboxView {
       this.emit(shard, { kind: FEED_RECORDS, encode: first }, level)
       return
     }
-    lane.gathering ??= new ByteWriter(Math.min(16 * last.body.length, GATHERED_BYTES))
+    // Growing is costly, and a command gets about as long as the one before.
+    lane.gathering ??= new ByteWriter((lane.pending.at(lane.pending.length - 2)?.body.length ?? 0) + 4096)
     const writer = lane.gathering
     if (writer.length === 0) writer.raw(last.body)
     add(writer)
