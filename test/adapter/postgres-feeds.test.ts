@@ -45,7 +45,7 @@ describe.skipIf(Postgres.programs() === undefined)('feeds in PostgreSQL (skipped
     await first.map(stock).set('a', 7, { ttl: '1d' })
     await first.close()
     await sql(`${write('b')}; UPDATE @.entries SET expires_at = 1 WHERE key = 'a'`)
-    expect((await read(await schemas.open(), 3)).map(([kind, key]) => `${kind} ${key}`)).toEqual([
+    expect((await read(await schemas.open(), 3)).map((record) => record.slice(0, 2).join(' '))).toEqual([
       'set a',
       'set b',
       'expired a',
@@ -64,7 +64,9 @@ describe.skipIf(Postgres.programs() === undefined)('feeds in PostgreSQL (skipped
     await Promise.all([sql('COMMIT'), late])
     await until(async () => (await sql('SELECT count(next_key)::int FROM @.feeds')) === 0)
     await troupe.map(plain).set('last', 1)
-    expect((await read(troupe, 703)).map(([, key]) => key).sort()).toEqual([...keys, 'slow', 'z', 'last'].sort())
+    expect((await read(troupe, 703)).map(([, key]) => String(key)).sort()).toEqual(
+      [...keys, 'slow', 'z', 'last'].sort(),
+    )
   })
 
   test('the end of a lease is a deletion, and a map with `sharding` has a feed too', async () => {

@@ -73,7 +73,7 @@ describe.skipIf(Postgres.programs() === undefined)(
     ])('from %s to %s', (from, to) => {
       test('feeds move, and send each change and each end of a key once, also during the switch', async () => {
         const { source, target, before } = await pair(from, to)
-        const changes = defineTopic('changes', { partitions: 3 })
+        const changes = defineTopic<number>('changes', { partitions: 3 })
         const fed = defineMap('users', { feed: changes })
         await before.map(defineMap('stock', { feed: pages })).set('tea', 1)
         await (await before.lease({ ttl: DAY })).set(fed, 'online', 0)

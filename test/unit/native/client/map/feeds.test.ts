@@ -20,5 +20,5 @@ test.each([
     hasEnded = true
   })
   for (let turn = 0; turn < 100; turn++) await Promise.resolve()
-  expect([hasEnded, asked.toSorted()]).toEqual([isSet, [0, 1, 2]])
+  expect([hasEnded, asked.toSorted((one, other) => one - other)]).toEqual([isSet, [0, 1, 2]])
 })

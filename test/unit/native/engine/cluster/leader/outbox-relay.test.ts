@@ -29,6 +29,7 @@ function relaying(lostReports = 0) {
       version,
       newest: 0,
       received: () => [],
+      isFed: () => false,
       lanes: () => (left.length > 0 ? [LANE] : []),
       takeFilled: () => [LANE],
       pending: (_, limit, after = 0) => {
