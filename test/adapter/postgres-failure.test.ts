@@ -194,7 +194,12 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
     await until(async () => (await refusal()) === 'NO_QUORUM')
     // The outcome is rightly unknown if the time runs out during an attempt.
     const pause = () => troupe.queue(jobs).pause({ timeout: 500 })
-    await until(() => pause().catch(({ code, outcome }) => code === 'NO_QUORUM' && outcome === 'failed'))
+    await until(() =>
+      pause().then(
+        () => false,
+        ({ code, outcome }) => code === 'NO_QUORUM' && outcome === 'failed',
+      ),
+    )
     await server.run('BEGIN READ WRITE; ALTER ROLE test RESET default_transaction_read_only; COMMIT')
     await until(() => succeeds(troupe.queue(jobs).send('after')))
     await until(() => done.includes('after'))
@@ -208,7 +213,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
   ] as const)('a move of a message that meets %s has the right outcome', async (_, codes, outcome) => {
     const troupe = await connect()
     const { id } = await troupe.queue(jobs).send('later', { delay: '1h' })
-    const { attempt } = Database.prototype
+    const attempt = Reflect.get(Database.prototype, 'attempt')
     let count = 0
     const spy = vi.spyOn(Database.prototype, 'attempt').mockImplementation(function (this: Database, ...given) {
       if (!given[0].text.includes('move')) return attempt.apply(this, given)

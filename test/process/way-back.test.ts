@@ -191,6 +191,8 @@ async function run(target: string, environment: Readonly<Record<string, string>>
     await sleep(12_000 + random.below(IS_CAMPAIGN ? 30_000 : 3000))
     const lostAt = Date.now()
     await cluster.destroy()
+    if (IS_CAMPAIGN)
+      for (const { stderr } of cluster.nodes) for (const line of stderr.match(/BACKUP_GAP.*/g) ?? []) console.log(line)
     stop.abort()
     await client.close().catch(() => {})
     cluster = await campaign.start(3, backup)

@@ -232,9 +232,9 @@ test('registers are copied although the first of seven nodes stores none', async
 })
 
 /** A cluster whose nodes know of their keepers, and so keep their logs for them. */
-async function withKeepers(logBytes: number) {
+async function withKeepers(logBytes: number, plan = HOURLY) {
   const [scene, archive] = [await begin(5, { logBytes }), new MemoryArchive()]
-  const keepers = new Keepers(scene.cluster, { ...HOURLY, keep: 1 }, () => archive)
+  const keepers = new Keepers(scene.cluster, { ...plan, keep: 1 }, () => archive)
   for (const node of scene.cluster.nodes) scene.cluster.crash(node)
   scene.cluster.start()
   await scene.pass(10_000)
@@ -275,6 +275,19 @@ test('a backlog beyond the limit leaves a gap, and its full backup shortens no h
     'before',
     'last',
   ])
+})
+
+test('the node that makes a backup notices a gap that opens meanwhile', async () => {
+  const { scene, archive, keepers } = await withKeepers(100_000, { everyMs: 20_000 })
+  archive.beforeEnd = () => new Promise(() => {})
+  await scene.pass(20_000)
+  const store = archive.write.bind(archive)
+  archive.write = () => AWAY().then(() => ({ name: '', bytes: 0 }))
+  await writeMuch(scene, 400_000)
+  archive.write = store
+  await scene.pass(20_000)
+  expect(keepers.logged.filter((line) => line.startsWith('BACKUP_GAP'))).toHaveLength(1)
+  for (const { state } of keepers.running.values()) expect(state.behindMs).toBeGreaterThan(30_000)
 })
 
 test('another node ships a write within ten seconds if the shipper dies', async () => {

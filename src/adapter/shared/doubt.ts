@@ -11,8 +11,10 @@ const NO_ANSWER: readonly string[] = ['TIMEOUT', 'UNREACHABLE', 'NO_QUORUM', 'CL
 
 type Methods = Record<string, (...args: unknown[]) => Promise<unknown>>
 
-/** The requests that have met an error, and for each whether any of its attempts so far may have had an effect. */
-const REQUESTS = new WeakMap<TroupeError, { isInDoubt: boolean }[]>()
+const REQUESTS = Symbol('requests')
+
+/** Knows the requests that have met it, and for each whether any of its attempts so far may have had an effect. */
+type Watched = TroupeError & { readonly [REQUESTS]?: readonly { readonly isInDoubt: boolean }[] }
 
 /** Wraps the attempts of one request, so that `inDoubt` trusts a refusal only if all attempts were refused. */
 export function watchingLosses<Answer>(
@@ -27,8 +29,8 @@ export function watchingLosses<Answer>(
       if (!isTroupeError(error)) throw error
       const isRefused = !wasLost && !mayHaveArrived(error) && !isTroupeError(error, 'TIMEOUT', 'CLOSED')
       request.isInDoubt = !isRefused
-      REQUESTS.getOrInsert(error, []).push(request)
-      throw error
+      const value = [...((error as Watched)[REQUESTS] ?? []), request]
+      throw Object.defineProperty(error, REQUESTS, { value, configurable: true })
     })
   }
 }
@@ -36,7 +38,8 @@ export function watchingLosses<Answer>(
 /** Returns the error with an unknown outcome, unless it is a refusal. It keeps its code, so callers still try again. */
 export function inDoubt(error: unknown): unknown {
   if (!isTroupeError(error) || error.outcome === 'unknown') return error
-  if (!(REQUESTS.get(error)?.some(({ isInDoubt }) => isInDoubt) ?? NO_ANSWER.includes(error.code))) return error
+  if (!((error as Watched)[REQUESTS]?.some(({ isInDoubt }) => isInDoubt) ?? NO_ANSWER.includes(error.code)))
+    return error
   const { code, message, details } = error
   const doubt = `${message} (the call may have had its effect, and a repetition does no harm)`
   return new TroupeError(code, doubt, { cause: error.cause, details, outcome: 'unknown' })

@@ -126,7 +126,9 @@ export class BackupKeeper {
     const last = value.last && { name: value.last.name, bytes: value.last.bytes, ageMs: this.#schedule.ageMs, ...took }
     const failure = this.#ownFailure ?? value.failure ?? this.#leaseFailure
     const followed = this.#ports.driver.backups.tails().areKnown ? last : undefined
-    const behindMs = followed && Math.round(this.#hasGap ? followed.ageMs : this.#shipper.behindMs)
+    // `#hasGap` is too old for this: it stands still while this node makes a backup.
+    const { shipment, behindMs: unshippedMs } = this.#shipper
+    const behindMs = followed && Math.round(lacksBackup(shipment, value) ? followed.ageMs : unshippedMs)
     this.#ports.publish({ isRestoring: false, ...defined({ last, behindMs, failure }) })
   }
 

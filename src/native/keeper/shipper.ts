@@ -38,7 +38,7 @@ export class Shipper {
   #unshipped: { readonly sum: number; readonly seenAt: Millis }[] = []
   /** The sum at which the only new command was the one that wrote the record. */
   #idleSum = -1
-  #watched: { readonly revision: bigint; readonly series?: number | undefined; readonly since: Millis } = {
+  #watched: { readonly revision: bigint; readonly shipment?: Shipment | undefined; readonly since: Millis } = {
     revision: -1n,
     since: 0,
   }
@@ -57,6 +57,11 @@ export class Shipper {
     this.#ports = ports
     this.#record = new ShipmentRecord(ports.driver, ports.archive.target)
     this.#mayWrite = mayWrite
+  }
+
+  /** The shipment that `behindMs` is about. */
+  get shipment(): Shipment | undefined {
+    return this.#watched.shipment
   }
 
   /** For how long this node has known of a write that the target lacks, or could not rule one out. */
@@ -80,9 +85,9 @@ export class Shipper {
   async #step(options: CallOptions): Promise<void> {
     const { clock, node } = this.#ports
     const { shipment, revision } = await this.#record.read(options)
-    if (shipment?.series !== this.#watched.series) [this.#unshipped, this.#moments] = [[], []]
+    if (shipment?.series !== this.shipment?.series) [this.#unshipped, this.#moments] = [[], []]
     if (revision !== this.#watched.revision) {
-      this.#watched = { revision, series: shipment?.series, since: clock.now() }
+      this.#watched = { revision, shipment, since: clock.now() }
       this.#ports.shipped(shipment?.positions)
     }
     this.#steps++
