@@ -1,11 +1,10 @@
 /** Reads and makes changes in the form in which a `set` has them: a key, and then its whole value. */
 
-import { ByteReader, ByteWriter, NO_BYTES, writerFor } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, writerFor } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import { isLost } from '../../../../base/value/lost-value.ts'
 import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
 import type { Key } from '../../records/key.ts'
-import type { Memtable } from './memtable.ts'
 
 /** Short changes, such as those of counters, share a writer. */
 const SHORT = new ByteWriter(4096)
@@ -39,15 +38,4 @@ export function splicedValue(key: Span, former: Uint8Array, end: number): Span {
   if (isLost(former)) change.raw(former)
   else writeSpliced(change, former, hunks, end)
   return { bytes: change.bytes, start: change.length - length, end: change.length }
-}
-
-/** Encodes the deletion of each key of a table. */
-export function deletionsOf(table: Memtable): Span[] {
-  const [writer, deletions]: [ByteWriter, Span[]] = [new ByteWriter(), []]
-  table.scan({ from: spanOf(NO_BYTES), until: spanOf(NO_BYTES) }, false, (record) => {
-    if (table.isCleared(record)) return true
-    table.writeKey(record, writer)
-    return deletions.push(spanOf(writer.copy())) > 0
-  })
-  return deletions
 }

@@ -1,7 +1,7 @@
 /** A map of a shard, and the search for its keys that have not expired. */
 
-import { NO_BYTES } from '../../../../base/binary/bytes.ts'
-import type { Span } from '../../../../base/binary/span.ts'
+import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import type { Heap, HeapEntry } from '../../../../base/collection/heap.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
@@ -50,4 +50,15 @@ export function takeDue(expiries: Heap<NamedMap>, time: LeaderMicros): NamedMap[
     due.push(map)
   }
   return due.sort((a, b) => firstExpiryOf(a) - firstExpiryOf(b) || compareKeys(a.name, b.name))
+}
+
+/** Encodes the deletion of each key of a table. */
+export function deletionsOf(table: Memtable): Span[] {
+  const [writer, deletions]: [ByteWriter, Span[]] = [new ByteWriter(), []]
+  table.scan({ from: spanOf(NO_BYTES), until: spanOf(NO_BYTES) }, false, (record) => {
+    if (table.isCleared(record)) return true
+    table.writeKey(record, writer)
+    return deletions.push(spanOf(writer.copy())) > 0
+  })
+  return deletions
 }
