@@ -5,10 +5,11 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { ClusterAnswer } from '../src/tool/server/schema/answer/cluster.ts'
 import { address, linkTo } from './address.ts'
 import { type Ability, useEngineHas } from './api/engine.ts'
-import { freshAt, isStreaming, useLive } from './api/live.ts'
+import { freshAt, isLost, isStreaming, outages, useLive } from './api/live.ts'
 import { forgetToken, user } from './api/token.ts'
 import { announce, LiveRegion } from './part/announce.tsx'
 import { scheme } from './part/chart.tsx'
+import { Notices } from './part/notices.tsx'
 import { summaryOf } from './summary.ts'
 import { duration, fullTime, timeText, type Zone, zone } from './time.ts'
 
@@ -37,8 +38,6 @@ const NEEDS: Readonly<Record<string, Ability>> = {
   actors: 'actors',
   logs: 'nodes',
 }
-/** The age from which on the page does not call its data live any more. */
-const OLD_MS = 5_000
 /** How long a state must last until screen readers announce it, because a failover passes through several states. */
 const SETTLED_MS = 2_500
 
@@ -47,6 +46,9 @@ export function Frame({ children }: { readonly children: ComponentChildren }): V
   const errors = answer?.problems.filter(({ severity }) => severity === 'error').length ?? 0
   useEffect(() => {
     document.title = `${errors > 0 ? `(${errors}) ` : ''}${answer?.cluster ?? 'Troupe'}`
+    return () => {
+      document.title = 'Troupe'
+    }
   }, [errors, answer?.cluster])
   useAnnouncements(answer)
   return (
@@ -68,7 +70,8 @@ export function Frame({ children }: { readonly children: ComponentChildren }): V
           <Switches />
         </div>
       </header>
-      <main id="content" tabIndex={-1}>
+      <main id="content" tabIndex={-1} class={isLost.value ? 'old' : ''}>
+        <Notices cluster={answer} />
         {children}
       </main>
       <LiveRegion />
@@ -118,7 +121,7 @@ function Freshness(): VNode {
   const age = now - at
   if (at === 0) return <p class="fresh">Connecting…</p>
   const { text, zone } = timeText(at)
-  if (age > OLD_MS) {
+  if (isLost.value) {
     return (
       <p class="fresh old">
         <b>No answer for {duration(Math.floor(age / 1000) * 1000)}</b>
@@ -127,8 +130,8 @@ function Freshness(): VNode {
     )
   }
   return (
-    <p class="fresh" title={fullTime(at)}>
-      <b>{isStreaming.value ? 'Live' : 'Every 2 s'}</b>
+    <p class={outages.value.length > 0 ? 'fresh old' : 'fresh'} title={fullTime(at)}>
+      <b>{outages.value.length > 0 ? 'Partly old' : isStreaming.value ? 'Live' : 'Every 2 s'}</b>
       {text} {zone}
     </p>
   )
@@ -180,8 +183,7 @@ function useNow(): number {
 
 function useAnnouncements(answer: ClusterAnswer | undefined): void {
   const told = useRef<string>(undefined)
-  const isLost = useNow() - freshAt.value > 2 * OLD_MS && freshAt.value > 0
-  const state = answer === undefined ? undefined : isLost ? 'No node answers.' : summaryOf(answer)
+  const state = answer === undefined ? undefined : summaryOf(answer)
   useEffect(() => {
     if (state === undefined) return
     // Do not announce the first state, because a screen reader reads it with the page.

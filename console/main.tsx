@@ -12,7 +12,7 @@ import { type ComponentType, render, type VNode } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { address, subjectOf } from './address.ts'
 import { notText } from './api/request.ts'
-import { isRefused, token } from './api/token.ts'
+import { refusal, token } from './api/token.ts'
 import { Frame } from './frame.tsx'
 import { ActorsPage } from './page/actors.tsx'
 import { AuditPage } from './page/audit.tsx'
@@ -61,9 +61,13 @@ const PAGES: Readonly<Record<string, ComponentType>> = {
 function Console(): VNode {
   const { page, query, isText } = address.value
   useEffect(() => scrollTo(0, 0), [page])
-  if (token.value === undefined || isRefused.value) return <SignInPage />
+  if (token.value === undefined || refusal.value !== undefined) return <SignInPage />
   const Page = PAGES[page] ?? FirstPage
-  return <Frame>{isText ? <Page key={page + subjectOf(query)} /> : <Failed error={notText('The address')} />}</Frame>
+  return (
+    <Frame key={token.value}>
+      {isText ? <Page key={page + subjectOf(query)} /> : <Failed error={notText('The address')} />}
+    </Frame>
+  )
 }
 
 addEventListener('keydown', (event) => {

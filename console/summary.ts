@@ -4,9 +4,17 @@
  */
 
 import type { ClusterAnswer } from '../src/tool/server/schema/answer/cluster.ts'
+import { isLost } from './api/live.ts'
 import { counted } from './number.ts'
 
-export function summaryOf({ nodes, groups, engine, problems }: ClusterAnswer): string {
+/** Names the server that the page asks. */
+export function silenceOf(answer: ClusterAnswer | undefined): string {
+  return `${answer?.servedBy ?? location.host} does not answer.`
+}
+
+export function summaryOf(answer: ClusterAnswer): string {
+  const { nodes, groups, engine, problems } = answer
+  if (isLost.value) return `${silenceOf(answer)} The present state is unknown.`
   if (engine?.lacks.includes('nodes') === true) {
     const isFailing = problems.some(({ severity }) => severity === 'error')
     return `The engine ${engine.name} ${isFailing ? 'does not accept' : 'accepts'} writes.`

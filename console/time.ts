@@ -8,6 +8,7 @@ const PLACE = 'troupe-zone'
 /** The language of dates. It is English, because the console is, and puts the day before the month and has 24 hours. */
 const LOCALE = 'en-GB'
 const DAY_MS = 86_400_000
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: DAY_MS }
 
 export const zone = signal<Zone>(localStorage.getItem(PLACE) === 'UTC' ? 'UTC' : 'local')
 
@@ -26,6 +27,14 @@ const formats = computed(() => {
     clock: new Intl.DateTimeFormat(LOCALE, { timeZone, ...clock }),
     date: new Intl.DateTimeFormat(LOCALE, { timeZone, ...day, year: 'numeric' }),
     dayAndClock: new Intl.DateTimeFormat(LOCALE, { timeZone, ...day, hour: '2-digit', minute: '2-digit' }),
+    yearAndClock: new Intl.DateTimeFormat(LOCALE, {
+      timeZone,
+      ...day,
+      year: 'numeric',
+      hour: '2-digit',
+      minute: '2-digit',
+    }),
+    year: new Intl.DateTimeFormat(LOCALE, { timeZone, year: 'numeric' }),
     zone: new Intl.DateTimeFormat(LOCALE, { timeZone, timeZoneName: 'short' }),
   }
 })
@@ -36,11 +45,12 @@ export interface TimeText {
   readonly zone: string
 }
 
-/** Writes the time of day for a time of today, otherwise the day with hours and minutes. */
+/** Writes the time of day for a time of today, otherwise the day with hours and minutes, and any other year. */
 export function timeText(at: number): TimeText {
-  const { clock, date, dayAndClock } = formats.value
+  const { clock, date, dayAndClock, year, yearAndClock } = formats.value
   const isToday = Math.abs(at - Date.now()) < DAY_MS && date.format(at) === date.format(Date.now())
-  return { text: (isToday ? clock : dayAndClock).format(at), zone: zoneAt(at) }
+  const isThisYear = isToday || year.format(at) === year.format(Date.now())
+  return { text: (isToday ? clock : isThisYear ? dayAndClock : yearAndClock).format(at), zone: zoneAt(at) }
 }
 
 /** Writes a time with its date, for tooltips. */
@@ -72,6 +82,12 @@ export function timeOfField(text: string): number | undefined {
 
 function zoneAt(at: number): string {
   return formats.value.zone.formatToParts(at).find(({ type }) => type === 'timeZoneName')?.value ?? 'UTC'
+}
+
+/** Reads a duration with its unit, such as `30s`; undefined for any other text. */
+export function parseDuration(text: string): number | undefined {
+  const [, digits, unit = ''] = /^\s*(\d{1,9}(?:\.\d+)?)\s*(ms|s|m|min|h|d)\s*$/.exec(text) ?? []
+  return digits === undefined ? undefined : Math.round(Number(digits) * (UNIT_MS[unit] ?? 0))
 }
 
 /** Writes a duration with its two largest units, such as `3 min 12 s`. */

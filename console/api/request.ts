@@ -2,10 +2,10 @@
 
 import type { Failure } from '../../src/tool/server/schema/answer/basic.ts'
 import { type Query, queryText } from '../address.ts'
-import { isRefused, token, user } from './token.ts'
+import { refusal, token, user } from './token.ts'
 
 export class ApiError extends Error {
-  /** The code of the error: one of Troupe's, or `UNREACHABLE` if no answer came. */
+  /** The code of the error: one of Troupe's, or `NO_ANSWER` if none came from the node. */
   readonly code: string
 
   constructor(code: string, message: string) {
@@ -19,18 +19,16 @@ export interface RequestOptions {
   readonly signal?: AbortSignal
 }
 
-/**
- * Sends a request that changes something.
- *
- * @param path relative to `/api/`, such as `queue/pause`
- */
+/** @param path relative to `/api/`, such as `queue/pause` */
 export async function send(
   method: 'GET' | 'PUT' | 'POST' | 'DELETE',
   path: string,
   options: RequestOptions = {},
 ): Promise<Response> {
-  if (isRefused.peek() || token.peek() === undefined) throw new ApiError('UNAUTHENTICATED', 'There is no valid token.')
-  const headers = new Headers(user === undefined ? { authorization: `Bearer ${token.peek()}` } : {})
+  const sent = token.peek()
+  if (refusal.peek() !== undefined || sent === undefined)
+    throw new ApiError('UNAUTHENTICATED', 'There is no valid token.')
+  const headers = new Headers(user === undefined ? { authorization: `Bearer ${sent}` } : {})
   if (options.body !== undefined) headers.set('content-type', 'application/json')
   const response = await fetch(new URL(`api/${path}`, document.baseURI), {
     ...options,
@@ -40,12 +38,13 @@ export async function send(
     redirect: user === undefined ? 'follow' : 'manual',
   }).catch((error: unknown) => {
     if (options.signal?.aborted) throw error
-    throw new ApiError('UNREACHABLE', 'The node does not answer.')
+    throw noAnswer()
   })
   if (response.ok) return response
+  const error = errorOf(await response.json().catch(() => undefined), response.status)
   // An application may lead to its login page instead of refusing the request.
-  if (response.status === 401 || response.type === 'opaqueredirect') isRefused.value = true
-  throw errorOf(await response.json().catch(() => undefined), response.status)
+  if ((response.status === 401 || response.type === 'opaqueredirect') && sent === token.peek()) refuse(error)
+  throw error
 }
 
 export async function call<Answer>(
@@ -58,7 +57,21 @@ export async function call<Answer>(
   if ([...Object.values(query), options.body].some((text) => /\p{Surrogate}/u.test(String(text))))
     throw notText('The input')
   const response = await send(method, `${path}?${queryText(query)}`, options)
-  return (await response.json()) as Answer
+  return (await response.json().catch(() => Promise.reject(noAnswer()))) as Answer
+}
+
+export function noAnswer(): ApiError {
+  return new ApiError('NO_ANSWER', 'The node does not answer.')
+}
+
+/** Asks for another token. The server's remedy after the colon is meant for programs. */
+export function refuse({ message }: ApiError): void {
+  refusal.value = message.split(':', 1)[0]
+}
+
+/** Whether a change may have taken effect, although its request has failed. */
+export function isInDoubt({ code }: ApiError): boolean {
+  return ['NO_ANSWER', 'OUTCOME_UNKNOWN', 'TIMEOUT', 'INTERNAL'].includes(code)
 }
 
 export function notText(what: string): ApiError {
@@ -67,6 +80,6 @@ export function notText(what: string): ApiError {
 
 export function errorOf(answer: unknown, status?: number): ApiError {
   const error = (answer as Partial<Failure> | undefined)?.error
-  if (error !== undefined) return new ApiError(error.code, error.message)
-  return new ApiError('UNREACHABLE', `The node answered with the HTTP status ${status}.`)
+  if (typeof error?.code === 'string') return new ApiError(error.code, error.message)
+  return new ApiError('NO_ANSWER', `A proxy answered with the HTTP status ${status}, in the place of the node.`)
 }

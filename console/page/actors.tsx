@@ -53,6 +53,11 @@ function ProgramActors({ program }: { readonly program: Program }): VNode {
       ) : (
         <Table caption={`Actors of ${name}`} columns={COLUMNS} items={shown} keyOf={idOf} />
       )}
+      {count > actors.length && (
+        <p class="note">
+          The list and its filter cover only the {counted(actors.length, 'actor')} with the longest mailboxes.
+        </p>
+      )}
       {losses.length > 0 && (
         <>
           <h3>Lost messages</h3>

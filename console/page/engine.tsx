@@ -6,7 +6,7 @@ import type { ClusterAnswer } from '../../src/tool/server/schema/answer/cluster.
 import type { TopicItem } from '../../src/tool/server/schema/answer/topics.ts'
 import { type Ability, useEngineHas } from '../api/engine.ts'
 import { useLive } from '../api/live.ts'
-import { Failed, Missing } from '../part/failure.tsx'
+import { Missing } from '../part/failure.tsx'
 import { Latency } from '../part/latency.tsx'
 import { Table } from '../part/table.tsx'
 import { Empty } from '../part/text.tsx'
@@ -17,14 +17,13 @@ import { TOPIC_COLUMNS } from './topics.tsx'
 const KINDS: readonly Ability[] = ['maps', 'queues', 'schedules', 'topics', 'locks', 'workflows', 'actors']
 
 export function FirstPage(): VNode {
-  const { answer, error } = useLive<ClusterAnswer>('cluster')
+  const { answer } = useLive<ClusterAnswer>('cluster')
   const has = useEngineHas()
   if (answer === undefined || has('nodes')) return <OverviewPage />
   const unlisted = (['queues', 'topics'] as const).filter((kind) => has(kind) && !has(`${kind}.list`))
   return (
     <>
       <h1 class="summary">{summaryOf(answer)}</h1>
-      {error !== undefined && <Failed error={error} />}
       <Problems problems={answer.problems} now={answer.now} />
       <p class="note">
         The engine has {KINDS.filter(has).join(', ')}.{' '}

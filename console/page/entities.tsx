@@ -4,13 +4,13 @@ import type { VNode } from 'preact'
 import type { EntitiesAnswer, EntityItem, EntityTypeItem } from '../../src/tool/server/schema/answer/entity-state.ts'
 import { address, linkTo, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
-import { bytes, counted } from '../number.ts'
-import { Failed, Missing } from '../part/failure.tsx'
+import { bytes } from '../number.ts'
+import { Missing } from '../part/failure.tsx'
 import { Filter } from '../part/filter.tsx'
 import { List } from '../part/list.tsx'
-import { PageButtons } from '../part/page-buttons.tsx'
+import { Paged } from '../part/paged.tsx'
 import { type Column, Table } from '../part/table.tsx'
-import { Count, Empty, NameLink } from '../part/text.tsx'
+import { Count, NameLink } from '../part/text.tsx'
 
 export function EntitiesPage(): VNode {
   const entity = address.value.query.get('entity')
@@ -18,8 +18,9 @@ export function EntitiesPage(): VNode {
   return (
     <List<EntityTypeItem>
       title="Entities"
-      get="entity-types"
-      nameOf={(item) => item.entity}
+      path="entity-types"
+      noun="definition"
+      keyOf={(item) => item.entity}
       none="No entity is stored yet."
       columns={TYPE_COLUMNS}
     />
@@ -65,21 +66,12 @@ function Entities({ entity }: { readonly entity: string }): VNode {
         <h1 class="name">{entity}</h1>
         <Filter name="prefix" label="Id begins with" />
       </header>
-      {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer === undefined ? (
         <Missing error={error} />
       ) : (
-        <>
-          {answer.items.length === 0 ? (
-            <Empty>No entity fits.</Empty>
-          ) : (
-            <Table caption="Entities" columns={columnsOf(entity)} items={answer.items} keyOf={({ id }) => id} />
-          )}
-          <p class="pages">
-            {answer.items.length > 0 && counted(answer.items.length, 'entity', 'entities')}
-            <PageButtons next={answer.next} />
-          </p>
-        </>
+        <Paged noun="entity" plural="entities" none="No entity fits." shown={answer.items.length} next={answer.next}>
+          <Table caption="Entities" columns={columnsOf(entity)} items={answer.items} keyOf={({ id }) => id} />
+        </Paged>
       )}
     </>
   )

@@ -5,17 +5,19 @@ import type { EntityAnswer, TimerItem } from '../../src/tool/server/schema/answe
 import { address, linkTo, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
 import { bytes, count } from '../number.ts'
-import { Failed, Missing } from '../part/failure.tsx'
+import { Missing } from '../part/failure.tsx'
 import { Figures } from '../part/figures.tsx'
 import { MessageLink } from '../part/message-state.tsx'
+import { offsetOf, Paged, pageOf } from '../part/paged.tsx'
 import { type Column, Table } from '../part/table.tsx'
-import { Count, Empty, State, Time } from '../part/text.tsx'
+import { Count, State, Time } from '../part/text.tsx'
 import { Value, ValueLine } from '../part/value.tsx'
 
 export function EntityPage(): VNode {
   const { entity = '', id = '' } = Object.fromEntries(address.value.query)
-  const { answer, error } = useLive<EntityAnswer>(`entity?${queryText({ entity, id, payloads: true })}`)
-  const found = error?.code === 'NOT_FOUND' ? undefined : answer
+  const { answer, error } = useLive<EntityAnswer>(
+    `entity?${queryText({ entity, id, offset: offsetOf(), payloads: true })}`,
+  )
   return (
     <>
       <header class="head">
@@ -25,8 +27,7 @@ export function EntityPage(): VNode {
         </p>
         <h1 class="name">{id}</h1>
       </header>
-      {found !== undefined && error !== undefined && <Failed error={error} />}
-      {found === undefined ? <Missing error={error} /> : <Entity answer={found} />}
+      {answer === undefined ? <Missing error={error} /> : <Entity answer={answer} />}
     </>
   )
 }
@@ -44,12 +45,9 @@ function Entity({ answer }: { readonly answer: EntityAnswer }): VNode {
       />
       <section>
         <h2>Timers</h2>
-        {timers.length === 0 ? (
-          <Empty>The entity has no timer.</Empty>
-        ) : (
+        <Paged noun="timer" none="The entity has no timer." {...pageOf(timers, timerCount)}>
           <Table caption="Timers" columns={columnsOf(timerQueue)} items={timers} keyOf={({ name }) => name} />
-        )}
-        {timerCount > timers.length && <p class="note">The list has only the first {timers.length} timers.</p>}
+        </Paged>
       </section>
       <div class="pair">
         <section>

@@ -11,8 +11,9 @@ export function LocksPage(): VNode {
   return (
     <List<LockItem>
       title="Locks and elections"
-      get="locks?limit=10000"
-      nameOf={({ lock }) => lock}
+      path="locks"
+      noun="lock"
+      keyOf={({ lock }) => lock}
       isOwn={({ lock }) => /^entity\/.*#\d+$/.test(lock)}
       none="Nobody holds a lock or an office, and nobody waits for one."
       columns={COLUMNS}

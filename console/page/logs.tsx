@@ -4,10 +4,11 @@ import type { VNode } from 'preact'
 import type { LogItem, LogsAnswer } from '../../src/tool/server/schema/answer/telemetry.ts'
 import { address, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
-import { Failed, Missing, Silent } from '../part/failure.tsx'
+import { Missing, Silent } from '../part/failure.tsx'
 import { Choice, Filter } from '../part/filter.tsx'
+import { offsetOf, Paged, pageOf } from '../part/paged.tsx'
 import { type Column, Table } from '../part/table.tsx'
-import { Empty, NameLink, State, Time, type Tone } from '../part/text.tsx'
+import { NameLink, State, Time, type Tone } from '../part/text.tsx'
 
 const LEVELS = [
   ['debug', 'Debug'],
@@ -18,10 +19,8 @@ const LEVELS = [
 const TONES: Readonly<Record<LogItem['level'], Tone>> = { debug: 'quiet', info: 'quiet', warn: 'warning', error: 'bad' }
 
 export function LogsPage(): VNode {
-  const { query } = address.value
-  const filter = (query.get('filter') ?? '').toLowerCase()
-  const { answer, error } = useLive<LogsAnswer>(`logs?${queryText({ level: query.get('level') ?? 'info' })}`)
-  const items = answer?.items.filter((item) => textOf(item).includes(filter)) ?? []
+  const { filter, level = 'info' } = Object.fromEntries(address.value.query)
+  const { answer, error } = useLive<LogsAnswer>(`logs?${queryText({ level, filter, offset: offsetOf() })}`)
   return (
     <>
       <header class="head">
@@ -29,26 +28,22 @@ export function LogsPage(): VNode {
         <Filter name="filter" label="Text contains" />
         <Choice name="level" label="From level" choices={LEVELS} usual="info" />
       </header>
-      {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer !== undefined && <Silent nodes={answer.silent} />}
       {answer === undefined ? (
         <Missing error={error} />
-      ) : items.length === 0 ? (
-        <Empty>No event fits.</Empty>
       ) : (
-        <Table
-          caption="Events, newest first"
-          columns={COLUMNS}
-          items={items}
-          keyOf={(item) => `${item.time} ${textOf(item)}`}
-        />
+        <Paged noun="event" none="No event fits." {...pageOf(answer.items, answer.total ?? 0)}>
+          <Table
+            caption="Events, newest first"
+            columns={COLUMNS}
+            items={answer.items}
+            keyOf={({ time, node, message }) => `${time} ${node} ${message}`}
+          />
+        </Paged>
       )}
+      <p class="note">Each node keeps up to 2,000 events in its memory. Older ones are only in its own log.</p>
     </>
   )
-}
-
-function textOf({ code, message, node, program = '', module }: LogItem): string {
-  return `${node} ${program} ${module} ${code} ${message}`.toLowerCase()
 }
 
 const COLUMNS: readonly Column<LogItem>[] = [

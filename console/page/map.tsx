@@ -2,20 +2,24 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import type { EntriesAnswer, EntryItem } from '../../src/tool/server/schema/answer/maps.ts'
+import type { Page } from '../../src/tool/server/schema/answer/basic.ts'
+import type { EntriesAnswer, EntryItem, MapItem } from '../../src/tool/server/schema/answer/maps.ts'
 import { address, changeList, changeQuery, linkTo, queryText } from '../address.ts'
+import { useEngineHas } from '../api/engine.ts'
 import { useLive } from '../api/live.ts'
 import { counted } from '../number.ts'
 import { type Action, ActionButton } from '../part/action.tsx'
+import { Button } from '../part/button.tsx'
 import { Changes } from '../part/changes.tsx'
 import { Conflict, ConflictCount, ConflictLink, Conflicts, useConflicts } from '../part/conflicts.tsx'
 import { Entry } from '../part/entry.tsx'
-import { Failed, Missing } from '../part/failure.tsx'
+import { Missing } from '../part/failure.tsx'
 import { Filter } from '../part/filter.tsx'
 import { KeyLink } from '../part/key-link.tsx'
 import { keyWidth } from '../part/message-state.tsx'
-import { PageButtons } from '../part/page-buttons.tsx'
+import { Paged } from '../part/paged.tsx'
 import { Ranges } from '../part/ranges.tsx'
+import type { Selection } from '../part/selection.ts'
 import { type Column, Table } from '../part/table.tsx'
 import { Empty, Span } from '../part/text.tsx'
 import { LINE_CHARACTERS, ValueLine } from '../part/value.tsx'
@@ -32,6 +36,7 @@ export function MapPage(): VNode {
   const kind = query.get('kind') ?? 'strong'
   const close = (): void => changeQuery({ key: undefined })
   const hasConflicts = query.get('show') === 'conflicts'
+  const isListed = useEngineHas()('maps.list')
   const [isWatching, setIsWatching] = useState(false)
   const [isAdding, setIsAdding] = useState(false)
   return (
@@ -58,10 +63,10 @@ export function MapPage(): VNode {
               Conflicts
             </button>
           )}
-          <button type="button" onClick={() => setIsAdding(true)}>
+          <Button need={['write', 'map', map]} press={() => setIsAdding(true)}>
             Add a key
-          </button>
-          {kind !== 'paxos' && <ActionButton action={clearing(map, kind)} />}
+          </Button>
+          {kind !== 'paxos' && <ActionButton action={clearing(map, kind, isListed)} />}
         </div>
       </header>
       <div class="split map">
@@ -81,11 +86,23 @@ export function MapPage(): VNode {
   )
 }
 
-function clearing(map: string, kind: string): Action {
+function clearing(map: string, kind: string, isListed: boolean): Action {
+  const selection: Selection = {
+    noun: 'key',
+    path: 'maps',
+    query: () => ({ filter: map }),
+    read: ({ items }: Page<MapItem>) => {
+      // A plain name also means the only map that has it with a placement.
+      const named = items.filter((item) => item.kind === kind && (item.map === map || item.map.startsWith(`${map}@`)))
+      return { total: (named.find((item) => item.map === map) ?? named[0])?.keys ?? 0, shown: '' }
+    },
+    bounds: () => ({}),
+  }
   return {
     label: 'Delete map',
-    question: 'Delete this map with all its keys?',
-    facts: { Map: map },
+    question: (keys) => `Delete this map with ${keys || 'all its keys'}?`,
+    ...(isListed && { selection }),
+    facts: { Map: map, Effect: 'All keys go, whatever the filter says, and also those that come until then.' },
     path: 'map/clear',
     query: { map, kind },
     done: (changed) => `${counted(changed, 'key')} deleted.`,
@@ -101,9 +118,7 @@ function Entries({ map, kind }: { readonly map: string; readonly kind: string })
   const { answer, error } = useLive<EntriesAnswer>(`entries?${queryText({ map, kind, ...range })}`)
   const contested = useConflicts(kind === 'eventual' ? { map, prefix, after } : undefined)?.items ?? []
   if (answer === undefined) return <Missing error={error} />
-  if (answer.items.length === 0) {
-    return <Empty>{prefix === undefined ? 'The map is empty.' : `No key begins with “${prefix}”.`}</Empty>
-  }
+  const none = prefix === undefined ? 'The map is empty.' : `No key begins with “${prefix}”.`
   const flag = ({ key }: EntryItem): VNode | false =>
     contested.some((each) => each.key === key) && (
       <ConflictLink query={{ map, prefix, after, key }}>in conflict</ConflictLink>
@@ -116,12 +131,9 @@ function Entries({ map, kind }: { readonly map: string; readonly kind: string })
   ]
   return (
     <div>
-      {error !== undefined && <Failed error={error} />}
-      <Table caption="Keys" columns={columns} items={answer.items} keyOf={({ key }) => key} />
-      <p class="pages">
-        {counted(answer.items.length, 'key')}
-        <PageButtons next={answer.next} />
-      </p>
+      <Paged noun="key" none={none} shown={answer.items.length} next={answer.next}>
+        <Table caption="Keys" columns={columns} items={answer.items} keyOf={({ key }) => key} />
+      </Paged>
     </div>
   )
 }

@@ -13,8 +13,9 @@ export function MapsPage(): VNode {
   return (
     <List<MapItem>
       title="Maps"
-      get="maps"
-      nameOf={({ map }) => map}
+      path="maps"
+      noun="map"
+      keyOf={({ map, kind }) => `${kind} ${map}`}
       none="There is no map yet."
       columns={[
         {

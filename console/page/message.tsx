@@ -5,14 +5,14 @@ import type { FinishedAnswer, FinishedItem } from '../../src/tool/server/schema/
 import type { MessageAnswer } from '../../src/tool/server/schema/answer/queues.ts'
 import { address, linkTo, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
-import { isGranted } from '../api/token.ts'
 import { bytes, count } from '../number.ts'
 import { ActionButton } from '../part/action.tsx'
+import { AddButton, type Original } from '../part/add-message.tsx'
 import { ErrorText } from '../part/error-text.tsx'
-import { Failed, Missing } from '../part/failure.tsx'
+import { Missing } from '../part/failure.tsx'
 import { Flow } from '../part/flow.tsx'
 import { tookOf } from '../part/history.tsx'
-import { AddButton, Key, LATEST_MS, type MessagePlace, MessageState, RetryButton } from '../part/message-state.tsx'
+import { Key, LATEST_MS, type MessagePlace, MessageState, RetryButton } from '../part/message-state.tsx'
 import { Empty, Fact, Time } from '../part/text.tsx'
 import { Value } from '../part/value.tsx'
 
@@ -30,12 +30,12 @@ export function MessagePage(): VNode {
   const { queue = '', id = '' } = Object.fromEntries(address.value.query)
   const { answer, error } = useLive<MessageAnswer>(`message?${queryText({ queue, id, payloads: true })}`)
   const isGone = error?.code === 'NOT_FOUND'
-  const present = isGone || answer?.state === 'done' ? undefined : answer
+  const present = answer?.state === 'done' ? undefined : answer
   const hasEnded = isGone || answer?.state === 'done'
   const history = `queue/history?${queryText({ queue, id, limit: 1, payloads: true })}`
   const entry = useLive<FinishedAnswer>(hasEnded ? history : undefined).answer?.items[0]
   const finished = hasEnded ? entry : undefined
-  const state = finished?.state === 'completed' ? 'done' : isGone ? undefined : answer?.state
+  const state = finished?.state === 'completed' ? 'done' : answer?.state
   return (
     <>
       <header class="head">
@@ -47,8 +47,7 @@ export function MessagePage(): VNode {
         {state !== undefined && <MessageState state={state} />}
         <Actions queue={queue} id={id} present={present} like={present ?? finished} />
       </header>
-      {!isGone && error !== undefined && <Failed error={error} />}
-      {answer === undefined && error === undefined && <Missing error={error} />}
+      {answer === undefined && !isGone && <Missing error={error} />}
       {isGone && state === undefined && (
         <Empty>The queue does not have this message. It is done, or was removed.</Empty>
       )}
@@ -66,7 +65,7 @@ interface MessageProps extends Pick<MessagePlace, 'queue'> {
 interface ActionsProps extends MessagePlace {
   /** Undefined unless the queue has the message. */
   readonly present: MessageAnswer | undefined
-  readonly like: Pick<MessageAnswer, 'key' | 'value'> | undefined
+  readonly like: Original | undefined
 }
 
 function Actions({ queue, id, present, like }: ActionsProps): VNode {
@@ -78,7 +77,6 @@ function Actions({ queue, id, present, like }: ActionsProps): VNode {
       {like?.value !== undefined && <AddButton queue={queue} like={like} />}
       <ActionButton
         isHidden={present === undefined}
-        isDisabled={!isGranted('admin', 'queue', queue)}
         action={{
           label: 'Remove',
           question: 'Remove this message for good?',

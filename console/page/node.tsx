@@ -3,9 +3,9 @@
 import type { VNode } from 'preact'
 import type { ClusterAnswer, NodeAnswer } from '../../src/tool/server/schema/answer/cluster.ts'
 import { address, linkTo } from '../address.ts'
-import { useLive } from '../api/live.ts'
+import { isLost, useLive } from '../api/live.ts'
 import { amount, bytes, count, percent } from '../number.ts'
-import { Failed, Missing, Silent } from '../part/failure.tsx'
+import { Missing, Silent } from '../part/failure.tsx'
 import { Figures } from '../part/figures.tsx'
 import { Latency } from '../part/latency.tsx'
 import { SeriesChart } from '../part/series.tsx'
@@ -46,7 +46,7 @@ export function NodePage(): VNode {
         {member !== undefined && <NodeState {...member} />}
         {member !== undefined && <a href={linkTo('logs', { filter: node })}>Log</a>}
       </header>
-      {answer === undefined ? <Missing error={error} /> : error !== undefined && <Failed error={error} />}
+      {answer === undefined && <Missing error={error} />}
       {answer !== undefined &&
         (member === undefined ? (
           <Empty>The cluster has no such node.</Empty>
@@ -80,7 +80,7 @@ function Node({ member, answer }: NodeProps): VNode {
       <div class="pair">
         <section>
           <h2>Shards</h2>
-          <Table caption="Shards" columns={shardColumns(node)} items={groups} keyOf={({ shard }) => `${shard}`} />
+          <Table caption="Shards" columns={shardColumns(member)} items={groups} keyOf={({ shard }) => `${shard}`} />
         </section>
         <div>
           <Links member={member} answer={answer} />
@@ -108,8 +108,9 @@ function Load({ member: { node, facts, isDiskFull }, answer: { groups, now } }: 
   )
 }
 
-function shardColumns(node: string): readonly Column<Group>[] {
+function shardColumns({ node, state }: NodeAnswer): readonly Column<Group>[] {
   const role = ({ leader }: Group): VNode => {
+    if (state === 'down' || isLost.value) return <State tone="quiet">unknown</State>
     if (leader === undefined) return <State tone="bad">no leader</State>
     if (leader === node) return <State tone="good">leads</State>
     return (

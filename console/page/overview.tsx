@@ -4,9 +4,9 @@ import type { VNode } from 'preact'
 import type { Page } from '../../src/tool/server/schema/answer/basic.ts'
 import type { ClusterAnswer, NodeAnswer, Problem } from '../../src/tool/server/schema/answer/cluster.ts'
 import type { QueueItem } from '../../src/tool/server/schema/answer/queues.ts'
-import { useLive } from '../api/live.ts'
+import { isLost, useLive } from '../api/live.ts'
 import { amount, bytes, percent } from '../number.ts'
-import { Failed, Missing, Silent } from '../part/failure.tsx'
+import { Missing, Silent } from '../part/failure.tsx'
 import { Latency } from '../part/latency.tsx'
 import { Moves } from '../part/moves.tsx'
 import { SeriesChart } from '../part/series.tsx'
@@ -48,7 +48,6 @@ export function OverviewPage(): VNode {
   return (
     <>
       <h1 class="summary">{summaryOf(answer)}</h1>
-      {error !== undefined && <Failed error={error} />}
       <Silent nodes={answer.silent.filter((node) => isUp(answer, node))} />
       <Problems problems={answer.problems} now={answer.now} />
       <Accepted answer={answer} />
@@ -128,7 +127,10 @@ function Backup({ answer: { backup } }: { readonly answer: ClusterAnswer }): VNo
   )
 }
 
-export function NodeState({ state, role, isLeaving, slow }: NodeAnswer): VNode {
+export function NodeState({ node, state, role, isLeaving, slow }: NodeAnswer): VNode {
+  const servedBy = useLive<ClusterAnswer>('cluster').answer?.servedBy
+  if (isLost.value)
+    return node === servedBy ? <State tone="bad">silent</State> : <State tone="quiet">was {state}</State>
   return state === 'up' && (isLeaving || slow) ? (
     <State tone="warning">{isLeaving ? 'leaving' : 'slow'}</State>
   ) : (

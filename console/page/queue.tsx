@@ -7,13 +7,14 @@ import { useEngineHas } from '../api/engine.ts'
 import { useLive } from '../api/live.ts'
 import { count, counted } from '../number.ts'
 import { type Action, ActionButton } from '../part/action.tsx'
+import { AddButton } from '../part/add-message.tsx'
 import { Failed, Missing } from '../part/failure.tsx'
 import { Figures } from '../part/figures.tsx'
 import { Holds } from '../part/holds.tsx'
 import { Latency } from '../part/latency.tsx'
-import { AddButton } from '../part/message-state.tsx'
 import { Messages } from '../part/messages.tsx'
 import { Schedules } from '../part/schedules.tsx'
+import { messagesOf } from '../part/selection.ts'
 import { SeriesChart } from '../part/series.tsx'
 import { type Column, Table } from '../part/table.tsx'
 import { Tasks } from '../part/tasks.tsx'
@@ -42,7 +43,7 @@ export function QueuePage(): VNode {
         {answer !== undefined && <QueueState {...answer} />}
         {answer !== undefined && <Actions answer={answer} />}
       </header>
-      {error !== undefined && <Failed error={error} />}
+      {isMissing && <Failed error={error} />}
       {/* Show the parts before the answer is there, so that all of them fetch their data at once. */}
       {!isMissing && <Queue name={queue} answer={answer} />}
     </>
@@ -102,9 +103,9 @@ function Actions({ answer }: { readonly answer: QueueAnswer }): VNode {
   const all = waiting + delayed + leased + dead
   const facts = { Queue: queue, Filter: 'none' }
   // An engine that shows no single messages cannot count a selection.
-  const asking = (question: (messages: string) => string): Pick<Action, 'question' | 'selection'> =>
+  const asking = (question: (messages: string) => string, isWhole = false): Pick<Action, 'question' | 'selection'> =>
     has('queues.messages')
-      ? { question, selection: { queue, what: 'all' } }
+      ? { question, selection: messagesOf({ queue, what: 'all' }, isWhole) }
       : { question: question('all its messages') }
   const pause: Action = isPaused
     ? {
@@ -128,7 +129,7 @@ function Actions({ answer }: { readonly answer: QueueAnswer }): VNode {
       <AddButton queue={queue} />
       {has('queues.pause') && <ActionButton action={pause} />}
       <ActionButton
-        isDisabled={all === 0}
+        obstacle={all === 0 && 'The queue has no messages.'}
         action={{
           label: 'Remove messages',
           ...asking((messages) => `Remove ${messages} for good?`),
@@ -142,8 +143,7 @@ function Actions({ answer }: { readonly answer: QueueAnswer }): VNode {
       <ActionButton
         action={{
           label: 'Delete the queue',
-          ...asking((messages) => `Delete the queue with ${messages}?`),
-          isWhole: true,
+          ...asking((messages) => `Delete the queue with ${messages}?`, true),
           facts: { ...facts, Rules: 'deleted too' },
           path: 'queue/delete',
           query: { queue },

@@ -7,7 +7,7 @@ import type { QueueItem } from '../../src/tool/server/schema/answer/queues.ts'
 import { address, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
 import { counted } from '../number.ts'
-import { Failed, Missing } from '../part/failure.tsx'
+import { Missing } from '../part/failure.tsx'
 import { Filter } from '../part/filter.tsx'
 import { type Column, type Range, Table } from '../part/table.tsx'
 import { Count, Empty, NameLink, Span, State } from '../part/text.tsx'
@@ -34,7 +34,6 @@ export function QueuesPage(): VNode {
         <Filter name="filter" label="Name contains" />
         {answer !== undefined && <p class="total">{counted(answer.total, 'queue')}</p>}
       </header>
-      {error !== undefined && answer !== undefined && <Failed error={error} />}
       {answer === undefined ? (
         <Missing error={error} />
       ) : answer.total === 0 ? (

@@ -6,7 +6,6 @@ import type { RunAnswer, RunEventItem } from '../../src/tool/server/schema/answe
 import { address, changeQuery, linkTo, queryText } from '../address.ts'
 import { useHistory } from '../api/history.ts'
 import { freshAt, useLive } from '../api/live.ts'
-import { isGranted } from '../api/token.ts'
 import { isFailure } from '../calls.ts'
 import { count } from '../number.ts'
 import { announce } from '../part/announce.tsx'
@@ -29,8 +28,7 @@ const ADVICE: Partial<Record<RunState, string>> = {
 
 export function RunPage(): VNode {
   const { workflow = '', id = '' } = Object.fromEntries(address.value.query)
-  const { answer, error } = useLive<RunAnswer>(`run?${queryText({ workflow, id, payloads: true })}`)
-  const run = error?.code === 'NOT_FOUND' ? undefined : answer
+  const { answer: run, error } = useLive<RunAnswer>(`run?${queryText({ workflow, id, payloads: true })}`)
   const [isCancelled, setIsCancelled] = useState(false)
   useAnnouncement(run?.state)
   return (
@@ -44,7 +42,6 @@ export function RunPage(): VNode {
         {run !== undefined && <StateOfRun state={run.state} />}
         {run !== undefined && <RunActions run={run} isCancelled={isCancelled} />}
       </header>
-      {run !== undefined && error !== undefined && <Failed error={error} />}
       {/* After a run has expired, another one can have its id. */}
       {run === undefined ? (
         <Missing error={error} />
@@ -66,7 +63,7 @@ function useAnnouncement(state: RunState | undefined): void {
 }
 
 function Run({ run, onCancelled }: { readonly run: RunAnswer; readonly onCancelled: (is: boolean) => void }): VNode {
-  const { workflow, state, error, startedAt, changedAt, steps, version } = run
+  const { state, error, startedAt, changedAt, steps, version } = run
   const history = useHistory(run)
   const { events, total } = history
   const isPartial = total === undefined || events.length < total
@@ -80,9 +77,6 @@ function Run({ run, onCancelled }: { readonly run: RunAnswer; readonly onCancell
         </p>
       )}
       {state in ADVICE && <Empty>{ADVICE[state]}</Empty>}
-      {!isGranted('admin', 'workflow', workflow) && (
-        <Empty>To cancel, kill, resume or fork, you need the grant admin:workflow:{workflow}.</Empty>
-      )}
       <Figures
         figures={[
           ['Duration', duration(Math.max(0, (hasEnded(state) ? changedAt : freshAt.value) - startedAt))],

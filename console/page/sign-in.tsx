@@ -2,7 +2,8 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { isRefused, user, useToken } from '../api/token.ts'
+import { refusal, user, useToken } from '../api/token.ts'
+import { capitalized } from '../part/run-state.tsx'
 
 export function SignInPage(): VNode {
   if (user === undefined) return <TokenForm />
@@ -21,7 +22,12 @@ function TokenForm(): VNode {
   const [typed, setTyped] = useState('')
   return (
     <main class="sign-in">
-      <h1>{isRefused.value ? 'The token is not valid any more' : 'This console needs its token'}</h1>
+      <h1>{refusal.value === undefined ? 'This console needs its token' : 'The token was refused'}</h1>
+      {refusal.value !== undefined && (
+        <p class="failed" role="alert">
+          {capitalized(refusal.value)}.
+        </p>
+      )}
       <p>
         Open the link that the node has printed when it started; the token is a part of it. Or make one with{' '}
         <code>npx troupe token</code>, and paste it here.
@@ -29,13 +35,15 @@ function TokenForm(): VNode {
       <form
         onSubmit={(event) => {
           event.preventDefault()
-          if (typed.trim() !== '') useToken(typed.trim())
+          useToken(typed)
+          setTyped('')
         }}
       >
         <label class="field">
           Token
           <input
             type="password"
+            required
             autocomplete="off"
             value={typed}
             onInput={(event) => setTyped(event.currentTarget.value)}

@@ -7,7 +7,7 @@ import { useEngineHas } from '../api/engine.ts'
 import { useLive } from '../api/live.ts'
 import { bytes, count, counted } from '../number.ts'
 import { type Action, ActionButton } from '../part/action.tsx'
-import { Failed, Missing } from '../part/failure.tsx'
+import { Missing } from '../part/failure.tsx'
 import { Records } from '../part/records.tsx'
 import { type Column, Table } from '../part/table.tsx'
 import { Count, Empty, Span, State, Time } from '../part/text.tsx'
@@ -25,7 +25,6 @@ export function TopicPage(): VNode {
         </p>
         <h1 class="name">{topic}</h1>
       </header>
-      {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer === undefined ? <Missing error={error} /> : <Topic answer={answer} />}
     </>
   )

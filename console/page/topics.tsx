@@ -11,8 +11,9 @@ export function TopicsPage(): VNode {
   return (
     <List<TopicItem>
       title="Topics"
-      get="topics?limit=10000"
-      nameOf={({ topic }) => topic}
+      path="topics"
+      noun="topic"
+      keyOf={({ topic }) => topic}
       none="There is no topic yet."
       columns={TOPIC_COLUMNS}
     />

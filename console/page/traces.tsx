@@ -4,10 +4,11 @@ import type { VNode } from 'preact'
 import type { TraceItem, TracesAnswer } from '../../src/tool/server/schema/answer/telemetry.ts'
 import { address, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
-import { Failed, Missing, Silent } from '../part/failure.tsx'
+import { Missing, Silent } from '../part/failure.tsx'
 import { Choice, Filter } from '../part/filter.tsx'
+import { offsetOf, Paged } from '../part/paged.tsx'
 import { type Column, Table } from '../part/table.tsx'
-import { Empty, NameLink, State, Time } from '../part/text.tsx'
+import { NameLink, State, Time } from '../part/text.tsx'
 import { duration } from '../time.ts'
 
 const LIMIT = 200
@@ -25,7 +26,9 @@ const SLOWER = [
 export function TracesPage(): VNode {
   const { query } = address.value
   const [filter, failed, minDuration] = ['filter', 'failed', 'minDuration'].map((name) => query.get(name) ?? undefined)
-  const { answer, error } = useLive<TracesAnswer>(`traces?${queryText({ filter, failed, minDuration, limit: LIMIT })}`)
+  const { answer, error } = useLive<TracesAnswer>(
+    `traces?${queryText({ filter, failed, minDuration, offset: offsetOf(), limit: LIMIT })}`,
+  )
   const longest = Math.max(1, ...(answer?.items.map(({ durationUs }) => durationUs) ?? []))
   return (
     <>
@@ -35,14 +38,18 @@ export function TracesPage(): VNode {
         <Choice name="failed" label="Result" choices={RESULTS} />
         <Choice name="minDuration" label="Longer than" choices={SLOWER} />
       </header>
-      {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer !== undefined && <Silent nodes={answer.silent} />}
       {answer === undefined ? (
         <Missing error={error} />
-      ) : answer.items.length === 0 ? (
-        <Empty>No trace fits. Traces are kept for some minutes.</Empty>
       ) : (
-        <Table caption="Traces" columns={columnsOf(longest)} items={answer.items} keyOf={({ traceId }) => traceId} />
+        <Paged
+          noun="trace"
+          none="No trace fits. Traces are kept for some minutes."
+          shown={answer.items.length}
+          next={answer.next}
+        >
+          <Table caption="Traces" columns={columnsOf(longest)} items={answer.items} keyOf={({ traceId }) => traceId} />
+        </Paged>
       )}
     </>
   )

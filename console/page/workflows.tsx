@@ -6,35 +6,32 @@ import type { ClusterAnswer } from '../../src/tool/server/schema/answer/cluster.
 import type { WorkflowItem } from '../../src/tool/server/schema/answer/workflows.ts'
 import { useLive } from '../api/live.ts'
 import { count, counted } from '../number.ts'
-import { Failed, Missing } from '../part/failure.tsx'
+import { Missing } from '../part/failure.tsx'
+import { offsetOf, Paged, pageOf } from '../part/paged.tsx'
 import { capitalized, hasEnded, RUN_STATES, RUN_TONES, type RunState } from '../part/run-state.tsx'
 import { Runs } from '../part/runs.tsx'
 import { type Column, Table } from '../part/table.tsx'
 import { Count, Empty, NameLink, State } from '../part/text.tsx'
 
 export function WorkflowsPage(): VNode {
-  const { answer, error } = useLive<Page<WorkflowItem>>('workflows?limit=1000')
+  const { answer, error } = useLive<Page<WorkflowItem>>(`workflows?limit=100&offset=${offsetOf('skip')}`)
   const workflows = answer?.items
   return (
     <>
       <header class="head">
         <h1>Workflows</h1>
       </header>
-      {answer !== undefined && error !== undefined && <Failed error={error} />}
-      {workflows === undefined ? (
+      {answer === undefined ? (
         <Missing error={error} />
-      ) : workflows.length === 0 ? (
+      ) : answer.total === 0 ? (
         <FirstSteps />
       ) : (
-        <Table caption="Workflows" columns={COLUMNS} items={workflows} keyOf={({ workflow }) => workflow} />
-      )}
-      {answer !== undefined && answer.total > answer.items.length && (
-        <p class="note">
-          The list covers only the first {count(answer.items.length)} of {count(answer.total)} workflows.
-        </p>
+        <Paged noun="workflow" none="" {...pageOf(answer.items, answer.total, 'skip')}>
+          <Table caption="Workflows" columns={COLUMNS} items={answer.items} keyOf={({ workflow }) => workflow} />
+        </Paged>
       )}
       {/* Show the runs before the counts are there, because counting takes longer. */}
-      {workflows?.length !== 0 && <Runs names={workflows?.map(({ workflow }) => workflow) ?? []} />}
+      {answer?.total !== 0 && <Runs names={workflows?.map(({ workflow }) => workflow) ?? []} />}
     </>
   )
 }

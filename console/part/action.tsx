@@ -4,90 +4,102 @@ import type { VNode } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ClusterAnswer } from '../../src/tool/server/schema/answer/cluster.ts'
 import type { ChangedSome, SelectionAnswer } from '../../src/tool/server/schema/answer/queues.ts'
+import type { TaskItem } from '../../src/tool/server/schema/answer/tasks.ts'
+import type { SentAnswer } from '../../src/tool/server/schema/answer/work.ts'
+import type { ChangedRunsAnswer } from '../../src/tool/server/schema/answer/workflows.ts'
 import type { Query } from '../address.ts'
-import { useLive } from '../api/live.ts'
-import { type ApiError, call } from '../api/request.ts'
-import { count, counted } from '../number.ts'
+import { type Request, sendOnce } from '../api/change.ts'
+import { isLost, useLive } from '../api/live.ts'
+import { type ApiError, isInDoubt } from '../api/request.ts'
+import type { Need } from '../api/token.ts'
+import { count } from '../number.ts'
+import { entriesOf } from '../roster.ts'
 import { announce } from './announce.tsx'
+import { Button, useChange } from './button.tsx'
 import { Failed } from './failure.tsx'
+import { type Asked, Field, problemOf } from './field.tsx'
+import { badFilters } from './filter.tsx'
+import { inWords, isNamed, type Selection, type Typed, useCount } from './selection.ts'
 import { Task, type TaskPlace, useTasks } from './tasks.tsx'
 import { Fact } from './text.tsx'
+
+type Result = ChangedSome & ChangedRunsAnswer & Partial<SentAnswer>
 
 export interface Action {
   /** The text of the button, such as `Send back 344`. */
   readonly label: string
   /** A question such as `Send 344 dead letters back?` A function gets the `selection` in words, as far as it is counted. */
-  readonly question: string | ((messages: string) => string)
+  readonly question: string | ((things: string) => string)
   /** The text of the dialog's button, if it differs from `label`. It gets the number of the `selection`. */
   readonly answer?: (total: number) => string
-  /** The query of the messages that the action changes. The dialog counts them, and acts on no others. */
-  readonly selection?: Query
+  /** The things that the action changes. The dialog counts them, and acts on no others. */
+  readonly selection?: Selection
   /** The facts that the dialog shows, such as the queue and the filter. */
   readonly facts: Readonly<Record<string, string>>
   /** Default `POST`. */
   readonly method?: 'DELETE'
   readonly path: string
+  /** Names the map, queue, topic or workflow on which the action needs its right. */
   readonly query: Query
-  /** Describes the result in a sentence. `id` names the thing that the action has made. */
-  readonly done: (changed: number, id?: string) => string
-  /** A name that the user has to type before the action runs. */
+  /** Default `admin`. */
+  readonly right?: 'write'
+  /** Describes the result in a sentence. */
+  readonly done: (changed: number, result: Partial<Result>) => string
+  /** A text that the user has to type before the action runs. */
   readonly confirm?: string
-  /** The values that the user has to type. They become parameters, unless the action has a `body`. */
+  /** The values that the user has to type. They become parameters, unless the action has `request`. */
   readonly asks?: readonly Asked[]
-  /** Makes the body of the request from the typed values. */
-  readonly body?: (typed: Typed) => string
+  /** Makes the body or further parameters. An action that creates something sends `id`, which its repeats share. */
+  readonly request?: (typed: Typed, id: string) => Partial<Request>
+  /** Whether the engine cannot recognise a repeat. */
+  readonly mayDouble?: boolean
+  /** Whether `CONFLICT` after a lost answer means that the first request has succeeded. */
+  readonly isUnique?: boolean
   /** The text of the button that closes the dialog without the action. Default `Cancel`. */
   readonly dismissal?: string
-  /** Whether the server does the action at once or refuses it, so that it takes no `limit`. */
-  readonly isWhole?: boolean
   readonly isDangerous?: boolean
   readonly after?: (typed: Typed) => void
 }
 
-type Typed = Readonly<Record<string, string>>
-
-interface Asked {
-  readonly label: string
-  readonly name: string
-  /** Whether the field takes JSON. Such a field may stay empty, unless it `isNeeded`. */
-  readonly isJson?: boolean
-  readonly isNeeded?: boolean
-  /** The form of another field's text. Default: any text that is not empty. */
-  readonly pattern?: RegExp
-  /** The text with which the field begins. */
-  readonly first?: string | undefined
-}
-
-export function ActionButton({
-  action,
-  isDisabled,
-  isHidden,
-}: {
+interface ActionProps {
   readonly action: Action
-  readonly isDisabled?: boolean
+  /** Why the button is off. */
+  readonly obstacle?: string | false | undefined
   /** Whether the state of the thing bars the action. An open dialog stays, to show its result. */
   readonly isHidden?: boolean
-}): VNode {
+}
+
+export function ActionButton({ action, obstacle, isHidden }: ActionProps): VNode {
   // Keep the action as it was when the dialog opened, although its numbers change meanwhile.
   const [asked, setAsked] = useState<Action>()
+  const [badFilter] = action.selection === undefined ? [] : entriesOf(badFilters)
   return (
     <>
       {!isHidden && (
-        <button
-          type="button"
-          class={action.isDangerous ? 'dangerous' : ''}
-          disabled={isDisabled}
-          onClick={() => setAsked(action)}
+        <Button
+          need={needOf(action)}
+          obstacle={badFilter ?? obstacle}
+          look={action.isDangerous ? 'dangerous' : undefined}
+          press={() => setAsked(action)}
         >
           {action.label}
-        </button>
+        </Button>
       )}
       {asked !== undefined && <Question action={asked} close={() => setAsked(undefined)} />}
     </>
   )
 }
 
-const CONFIRMATION: Asked = { label: 'Type the name to confirm', name: 'confirm' }
+function needOf({ right, query }: Action): Need {
+  const kind = ['map', 'queue', 'topic'].find((name) => name in query) ?? 'workflow'
+  return [right ?? 'admin', kind, String(query[kind] ?? '')]
+}
+
+function fieldsOf({ confirm, asks = [] }: Action): readonly Asked[] {
+  if (confirm === undefined) return asks
+  const check = (text: string): string | undefined => (text === confirm ? undefined : `Type exactly “${confirm}”.`)
+  return [{ label: 'Type the name to confirm', name: 'confirm', check }]
+}
 
 interface QuestionProps {
   readonly action: Action
@@ -95,50 +107,37 @@ interface QuestionProps {
 }
 
 function Question({ action, close }: QuestionProps): VNode {
+  const { selection } = action
   const dialog = useRef<HTMLDialogElement>(null)
-  const asks: readonly Asked[] = action.confirm === undefined ? (action.asks ?? []) : [CONFIRMATION]
-  const [typed, setTyped] = useState(Object.fromEntries(asks.map(({ name, first = '' }) => [name, first])))
-  const [result, setResult] = useState<string>()
-  const [error, setError] = useState<ApiError>()
-  const [isRunning, setIsRunning] = useState(false)
-  const [task, setTask] = useState<string>()
+  const fields = fieldsOf(action)
+  const [typed, setTyped] = useState(Object.fromEntries(fields.map(({ name, first = '' }) => [name, first])))
+  const { result, task, round, isBusy, error, begin, finish } = useProgress(action, typed)
   const isAsking = result === undefined && task === undefined
-  const selected = useSelection(isAsking ? action.selection : undefined, setError)
+  const { selected, error: uncounted } = useCount(isAsking ? selection : undefined, typed, round)
   const total = selected?.next === undefined ? selected?.total : undefined
-  const isSelecting = action.selection !== undefined && !isNamed(selected)
   const { answer: cluster } = useLive<ClusterAnswer>('cluster')
   useLayoutEffect(() => dialog.current?.showModal(), [])
-  const finish = (text: string): void => {
-    setResult(text)
-    announce(text)
-    action.after?.(typed)
-  }
-  const run = async (): Promise<void> => {
-    setIsRunning(true)
-    setError(undefined)
-    try {
-      const { changed, id, next, task } = await perform(action, typed, selected)
-      if (task === undefined) finish(`${next === undefined ? '' : 'Stopped. '}${action.done(changed, id)}`)
-      else setTask(task)
-    } catch (cause) {
-      setError(cause as ApiError)
-    }
-    setIsRunning(false)
-  }
-  const question = typeof action.question === 'string' ? action.question : action.question(inWords(action, selected))
+  const things = selection === undefined ? '' : inWords(selection, selected)
+  const question = typeof action.question === 'string' ? action.question : action.question(things)
   const facts = {
     Cluster: cluster?.cluster ?? '',
     ...action.facts,
-    ...(total !== undefined && { Messages: count(total) }),
+    ...(total !== undefined && { Number: count(total) }),
   }
-  const isTyped = typed.confirm === action.confirm && asks.every((asked) => isValid(asked, typed[asked.name]))
+  const isCounting = selection !== undefined && !isNamed(selected)
+  const obstacle = fields.map((asked) => problemOf(asked, typed[asked.name])).find(Boolean)
   return (
-    <dialog ref={dialog} aria-labelledby="question" onClose={close}>
+    <dialog
+      ref={dialog}
+      aria-labelledby="question"
+      onClose={close}
+      onCancel={(event) => isBusy && event.preventDefault()}
+    >
       <h2 id="question">{result ?? (task === undefined ? question : 'The action has begun.')}</h2>
       <Facts facts={facts} />
       {task !== undefined && result === undefined && <Progress action={action} id={task} finish={finish} />}
       {isAsking &&
-        asks.map((asked) => (
+        fields.map((asked) => (
           <Field
             key={asked.name}
             asked={asked}
@@ -146,23 +145,74 @@ function Question({ action, close }: QuestionProps): VNode {
             change={(text) => setTyped({ ...typed, [asked.name]: text })}
           />
         ))}
-      {error !== undefined && <Failed error={error} />}
+      {isAsking && isCounting && uncounted === undefined && <p class="note">Counting…</p>}
+      <Refusal action={action} error={error} uncounted={uncounted} />
       <form method="dialog" class="buttons answers">
-        <button type="submit" disabled={isRunning}>
+        <button type="submit" disabled={isBusy}>
           {isAsking ? (action.dismissal ?? 'Cancel') : 'Close'}
         </button>
         {isAsking && (
-          <button
-            type="button"
-            class={action.isDangerous ? 'dangerous' : 'main'}
-            disabled={isRunning || isSelecting || !isTyped}
-            onClick={() => void run()}
+          <Button
+            need={needOf(action)}
+            obstacle={obstacle ?? (isCounting && 'The count is not there yet.')}
+            isBusy={isBusy}
+            look={action.isDangerous ? 'dangerous' : 'main'}
+            press={() => begin(selected)}
           >
             {total === undefined ? action.label : (action.answer?.(total) ?? action.label)}
-          </button>
+          </Button>
         )}
       </form>
     </dialog>
+  )
+}
+
+function useProgress(action: Action, typed: Typed) {
+  const [result, setResult] = useState<string>()
+  const [task, setTask] = useState<string>()
+  const [round, setRound] = useState(0)
+  const { run, ...change } = useChange()
+  const finish = (text: string): void => {
+    setResult(text)
+    announce(text)
+    action.after?.(typed)
+  }
+  const begin = (selected: SelectionAnswer | undefined): void =>
+    run(async () => {
+      const answer = await perform(action, typed, selected).catch((error: ApiError) => {
+        // The things have changed since their count.
+        if (error.code === 'CONFLICT') setRound(round + 1)
+        throw error
+      })
+      const done = answer.isDuplicate
+        ? `The earlier click has succeeded. `
+        : answer.next === undefined
+          ? ''
+          : 'Stopped. '
+      if (answer.task === undefined) finish(done + action.done(answer.changed, answer))
+      else setTask(answer.task)
+    })
+  return { ...change, result, task, round, begin, finish }
+}
+
+interface RefusalProps {
+  readonly action: Action
+  readonly error: ApiError | undefined
+  readonly uncounted: ApiError | undefined
+}
+
+function Refusal({ action: { mayDouble, selection }, error, uncounted }: RefusalProps): VNode {
+  const repeat = mayDouble ? 'Look before you repeat it: this engine would do it twice.' : 'It is safe to repeat it.'
+  return (
+    <div role="alert">
+      {uncounted !== undefined && <Failed error={uncounted} />}
+      {error !== undefined && <Failed error={error} />}
+      {error !== undefined && isInDoubt(error) && (
+        <p class="note">
+          The action may have been done{selection && ', or a part of it'}. {repeat}
+        </p>
+      )}
+    </div>
   )
 }
 
@@ -188,10 +238,21 @@ interface ProgressProps {
 function Progress({ action, id, finish }: ProgressProps): VNode {
   const { queue, workflow } = action.query as TaskPlace
   const task = useTasks({ queue, workflow }).answer?.items.find((item) => item.id === id)
+  const seen = useRef<TaskItem>(undefined)
+  seen.current = task ?? seen.current
   useEffect(() => {
-    if (task?.state === 'done') finish(action.done(task.changed))
-    if (task?.state === 'stopped') finish(`Stopped. ${action.done(task.changed)}`)
+    if (task?.state === 'done') finish(action.done(task.changed, {}))
+    if (task?.state === 'stopped') finish(`Stopped. ${action.done(task.changed, {})}`)
   }, [task?.state])
+  if (isLost.value || (task === undefined && seen.current !== undefined)) {
+    const { node = 'Its node', changed = 0 } = seen.current ?? {}
+    return (
+      <p class="failed" role="alert">
+        <b>{node} does not report on this action any more.</b> It had changed at least {count(changed)}. If the node has
+        stopped, the action has ended too: repeat it for the rest.
+      </p>
+    )
+  }
   if (task === undefined)
     return <p class="note">Waiting for the node of this action. If it has stopped, repeat the action.</p>
   return (
@@ -202,84 +263,14 @@ function Progress({ action, id, finish }: ProgressProps): VNode {
   )
 }
 
-interface FieldProps {
-  readonly asked: Asked
-  readonly text: string
-  readonly change: (text: string) => void
-}
-
-function Field({ asked, text, change }: FieldProps): VNode {
-  const Control = asked.isJson ? 'textarea' : 'input'
-  const id = `asked-${asked.name}`
-  return (
-    <div class="typed">
-      <label htmlFor={id}>{asked.label}</label>
-      <Control
-        id={id}
-        value={text}
-        autocomplete="off"
-        spellcheck={false}
-        onInput={(event: Event) => change((event.currentTarget as HTMLInputElement).value)}
-      />
-      {asked.isJson && text !== '' && !isValid(asked, text) && (
-        <p class="note" role="alert">
-          This is not JSON. Enter a value such as "text" or {'{"name": "Ann"}'}.
-        </p>
-      )}
-    </div>
-  )
-}
-
-function isValid({ isJson, isNeeded, pattern = /./s }: Asked, text = ''): boolean {
-  if (!isJson) return pattern.test(text)
-  try {
-    return (text.trim() === '' && !isNeeded) || JSON.parse(text) !== undefined
-  } catch {
-    return false
-  }
-}
-
-/** Whether `shown` names all messages of the action. A time does so before they are counted. */
-function isNamed(selected: SelectionAnswer | undefined): boolean {
-  return selected !== undefined && (selected.next === undefined || selected.shown.startsWith('until-'))
-}
-
-function inWords({ selection }: Action, selected: SelectionAnswer | undefined): string {
-  const noun = selection?.what === 'dead' ? 'dead letter' : 'message'
-  if (selected !== undefined && selected.next === undefined) return counted(selected.total, noun)
-  return selected?.total ? `at least ${counted(selected.total, noun)}` : `these ${noun}s`
-}
-
-/** Counts the messages of an action once. The answer has `next` while the count goes on. */
-function useSelection(query: Query | undefined, failed: (error: ApiError) => void): SelectionAnswer | undefined {
-  const [selected, setSelected] = useState<SelectionAnswer>()
-  useEffect(() => {
-    const stop = new AbortController()
-    const countAll = async (): Promise<void> => {
-      let all: SelectionAnswer | undefined
-      do {
-        const more = { ...query, quick: true, after: all?.next, shown: all?.shown }
-        const some = await call<SelectionAnswer>('GET', 'selection', more, { signal: stop.signal })
-        all = { ...some, total: some.total + (all?.total ?? 0) }
-        setSelected(all)
-      } while (all.next !== undefined)
-    }
-    if (query !== undefined) countAll().catch((cause: unknown) => stop.signal.aborted || failed(cause as ApiError))
-    return () => stop.abort()
-  }, [query, failed])
-  return selected
-}
-
 /** Runs an action. The server does one on many messages in the background. */
-function perform(
-  action: Action,
-  typed: Typed,
-  selected: SelectionAnswer | undefined,
-): Promise<ChangedSome & { readonly id?: string }> {
-  const options = action.body === undefined ? {} : { body: action.body(typed) }
-  const parameters = action.asks === undefined || action.body !== undefined ? {} : typed
-  const limit = selected?.next === undefined ? selected?.total : undefined
-  const range = selected === undefined || action.isWhole ? {} : { limit, background: true }
-  const query = { ...action.query, ...parameters, shown: selected?.shown, ...range }
-  return call(action.method ?? 'POST', action.path, query, options)
+function perform(action: Action, typed: Typed, selected: SelectionAnswer | undefined): Promise<Result> {
+  const { method = 'POST', path, selection, asks, request } = action
+  const requestOf = (id: string): Request => {
+    const { query, ...body } = request?.(typed, id) ?? { query: asks && typed }
+    return { ...body, query: { ...action.query, ...query, ...(selected && selection?.bounds(selected)) } }
+  }
+  const repeated = ({ code }: ApiError): Result | undefined =>
+    action.isUnique && code === 'CONFLICT' ? { changed: 1, isDuplicate: true } : undefined
+  return sendOnce(method, path, requestOf, repeated)
 }

@@ -2,8 +2,11 @@
 
 import { signal } from '@preact/signals'
 import type { VNode } from 'preact'
+import { onSignOut } from '../api/token.ts'
 
 const announced = signal('')
+
+onSignOut(() => announce(''))
 
 export function announce(text: string): void {
   announced.value = text

@@ -7,19 +7,20 @@ import { REASONS } from './message-state.tsx'
 import { type Column, Table } from './table.tsx'
 import { Count, Time } from './text.tsx'
 
-/** More causes would push the messages off the screen. The filters find the others. */
-const SHOWN_CAUSES = 8
-
 interface CausesProps {
   readonly answer: CausesAnswer
+  /** How many causes are shown. */
+  readonly limit: number
+  readonly showMore: () => void
   readonly chosen: string | undefined
   readonly choose: (cause: string | undefined) => void
 }
 
-export function Causes({ answer: { items, total, read, isPartial }, chosen, choose }: CausesProps): VNode | null {
+export function Causes({ answer, limit, showMore, chosen, choose }: CausesProps): VNode | null {
+  const { items, total, read, isPartial } = answer
   const [most] = items
   if (most === undefined) return null
-  const shown = items.filter(({ cause }, at) => at < SHOWN_CAUSES || cause === chosen)
+  const shown = items.filter(({ cause }, at) => at < limit || cause === chosen)
   const columns: readonly Column<CauseItem>[] = [
     {
       title: 'Cause',
@@ -51,7 +52,12 @@ export function Causes({ answer: { items, total, read, isPartial }, chosen, choo
       {(isPartial || total > shown.length) && (
         <p class="note">
           {total > shown.length && `The list has ${shown.length} of ${count(total)} causes. `}
-          {isPartial && `The numbers cover only the first ${counted(read, 'message')}.`}
+          {isPartial && `The numbers cover only the first ${counted(read, 'message')}. `}
+          {total > shown.length && (
+            <button type="button" onClick={showMore}>
+              Show more causes
+            </button>
+          )}
         </p>
       )}
     </div>

@@ -43,7 +43,9 @@ export function Changes({ map, kind, prefix }: ChangesProps): VNode {
     }
     follow().catch((cause: unknown) => {
       if (!signal.aborted)
-        setError(cause instanceof ApiError ? cause : new ApiError('UNREACHABLE', 'The watch was cut.'))
+        setError(
+          cause instanceof ApiError ? cause : new ApiError('NO_ANSWER', 'The watch was cut. Watch again to continue.'),
+        )
     })
     return () => stop.abort()
   }, [map, kind, prefix])
@@ -56,6 +58,7 @@ export function Changes({ map, kind, prefix }: ChangesProps): VNode {
       ) : (
         <Table caption="Changes" columns={COLUMNS} items={changes} keyOf={({ number }) => `${number}`} />
       )}
+      {changes.length === KEPT && <p class="note">The list keeps only the latest {KEPT} changes.</p>}
     </section>
   )
 }

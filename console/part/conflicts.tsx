@@ -5,12 +5,14 @@ import { useEffect, useState } from 'preact/hooks'
 import type { ConflictItem, ConflictingItem, ConflictsAnswer } from '../../src/tool/server/schema/answer/maps.ts'
 import { address, linkTo, type Query, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
-import { type ApiError, call } from '../api/request.ts'
+import { call } from '../api/request.ts'
+import { jsonText } from '../json.ts'
 import { counted } from '../number.ts'
 import { announce } from './announce.tsx'
+import { Button, useChange } from './button.tsx'
 import { Failed, Missing } from './failure.tsx'
 import { KeyLink } from './key-link.tsx'
-import { PageButtons } from './page-buttons.tsx'
+import { Paged } from './paged.tsx'
 import { type Column, Table } from './table.tsx'
 import { Empty, State, Time } from './text.tsx'
 import { Value } from './value.tsx'
@@ -63,15 +65,11 @@ export function Conflicts({ map }: { readonly map: string }): VNode {
   const [prefix, after] = ['prefix', 'after'].map((name) => query.get(name) ?? undefined)
   const { answer, error } = useLive<ConflictsAnswer>(`conflicts?${queryText({ map, prefix, after, limit: LIMIT })}`)
   if (answer === undefined) return <Missing error={error} />
-  if (answer.items.length === 0) return <Empty>No key has values in conflict.</Empty>
   return (
     <div>
-      {error !== undefined && <Failed error={error} />}
-      <Table caption="Keys in conflict" columns={COLUMNS} items={answer.items} keyOf={({ key }) => key} />
-      <p class="pages">
-        {counted(answer.items.length, 'key')}
-        <PageButtons next={answer.next} />
-      </p>
+      <Paged noun="key" none="No key has values in conflict." shown={answer.items.length} next={answer.next}>
+        <Table caption="Keys in conflict" columns={COLUMNS} items={answer.items} keyOf={({ key }) => key} />
+      </Paged>
     </div>
   )
 }
@@ -93,20 +91,14 @@ export function Conflict({ map, entryKey, close }: ConflictProps): VNode {
   const { answer, error } = useLive<ConflictsAnswer>(
     `conflicts?${queryText({ map, prefix: entryKey, limit: 1, payloads: true })}`,
   )
-  const [refusal, setRefusal] = useState<ApiError>()
+  const { isBusy, error: refusal, run } = useChange()
   const conflict = answer?.items.find(({ key }) => key === entryKey)
   const keep = async ({ context }: ConflictItem, { isDeletion, path = '', value }: ConflictingItem): Promise<void> => {
-    const place = { map, kind: 'eventual', key: entryKey, context }
-    try {
-      if (isDeletion) await call('DELETE', 'value', place)
-      else if (path !== '')
-        await call('PUT', 'conflict', { map, key: entryKey, path, context }, { body: JSON.stringify(value) })
-      else await call('PUT', 'value', place, { body: JSON.stringify(value) })
-      announce(`The conflict of ${entryKey}${path} is settled.`)
-      close()
-    } catch (cause) {
-      setRefusal(cause as ApiError)
-    }
+    const place = { map, key: entryKey }
+    if (isDeletion) await call('DELETE', 'value', { ...place, kind: 'eventual', context })
+    else await call('PUT', 'conflict', { ...place, path, context }, { body: jsonText(value) })
+    announce(`The conflict of ${entryKey}${path} is settled.`)
+    close()
   }
   return (
     <section class="entry" aria-label="Values in conflict">
@@ -127,9 +119,9 @@ export function Conflict({ map, entryKey, close }: ConflictProps): VNode {
             {Boolean(one.path) && <code>{one.path}</code>}
             <Time at={one.writtenAt} />
             <div class="buttons">
-              <button type="button" onClick={() => void keep(conflict, one)}>
+              <Button need={['write', 'map', map]} isBusy={isBusy} press={() => run(() => keep(conflict, one))}>
                 {one.isDeletion ? 'Delete the key' : 'Keep this value'}
-              </button>
+              </Button>
             </div>
           </header>
           {one.isDeletion ? <Empty>The key was deleted.</Empty> : <Value value={one.value} />}

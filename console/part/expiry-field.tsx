@@ -3,8 +3,7 @@
 import type { VNode } from 'preact'
 import type { EntryItem } from '../../src/tool/server/schema/answer/maps.ts'
 import type { Query } from '../address.ts'
-
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+import { parseDuration } from '../time.ts'
 
 export interface Expiry {
   /** `default`: the key gets the `ttl` of its map. `keep`: it keeps its expiry. `after`: it gets the duration in `text`. */
@@ -21,9 +20,8 @@ export function firstChoice(kind: string, entry: EntryItem | undefined): Expiry[
 /** Returns the parameters of a write with this expiry; undefined if the text is no duration. */
 export function expiryQuery({ choice, text }: Expiry): Query | undefined {
   if (choice !== 'after') return { default: {}, keep: { keepTtl: true }, never: { ttl: 'never' } }[choice]
-  const [, digits, unit = ''] = /^\s*(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)\s*$/.exec(text) ?? []
-  const ttl = Math.round(Number(digits) * (UNIT_MS[unit] ?? 0))
-  return ttl >= 1 ? { ttl } : undefined
+  const ttl = parseDuration(text)
+  return ttl ? { ttl } : undefined
 }
 
 interface ExpiryFieldProps {

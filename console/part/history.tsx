@@ -4,13 +4,12 @@ import type { VNode } from 'preact'
 import type { FinishedAnswer, FinishedItem } from '../../src/tool/server/schema/answer/history.ts'
 import { address, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
-import { counted } from '../number.ts'
 import { duration } from '../time.ts'
 import { ErrorLine } from './error-text.tsx'
-import { Failed, Missing } from './failure.tsx'
+import { Missing } from './failure.tsx'
 import { Filter, Menu, TimeFilter } from './filter.tsx'
 import { Key, keyWidth, MessageLink, MessageState, REASONS, showsPayloads } from './message-state.tsx'
-import { PageButtons } from './page-buttons.tsx'
+import { Paged } from './paged.tsx'
 import { type Column, Table } from './table.tsx'
 import { Empty, Time } from './text.tsx'
 import { LINE_CHARACTERS, ValueLine } from './value.tsx'
@@ -23,9 +22,9 @@ const OUTCOMES = [
 ] as const
 
 export function History({ queue }: { readonly queue: string }): VNode {
-  const { outcome, text, from, until, after } = Object.fromEntries(address.value.query)
+  const { outcome, key, text, from, until, after } = Object.fromEntries(address.value.query)
   const range = { after, limit: LIMIT, payloads: showsPayloads.value || undefined, valueLimit: LINE_CHARACTERS }
-  const get = `queue/history?${queryText({ queue, state: outcome, text, from, until, ...range })}`
+  const get = `queue/history?${queryText({ queue, state: outcome, key, text, from, until, ...range })}`
   const { answer, error, isFormer } = useLive<FinishedAnswer>(get)
   if (error?.code === 'NOT_FOUND') {
     return (
@@ -38,27 +37,24 @@ export function History({ queue }: { readonly queue: string }): VNode {
     <>
       <div class="filters">
         <Filter name="text" label="Search" />
+        <Filter name="key" label="Key is" />
         <Menu name="outcome" label="Outcome" choices={OUTCOMES} />
         <TimeFilter name="from" label="Finished from" />
         <TimeFilter name="until" label="Before" />
       </div>
-      {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer === undefined && <Missing error={error} />}
-      {answer?.items.length === 0 && <Empty>No finished message fits.</Empty>}
-      {answer !== undefined && answer.items.length > 0 && (
-        <Table
-          // The table keeps its rows in place while it has the focus, but a new list has its own order.
-          key={isFormer}
-          caption="Finished messages, newest first"
-          columns={columnsOf(queue, answer.items)}
-          items={answer.items}
-          keyOf={({ cursor }) => cursor}
-        />
+      {answer !== undefined && (
+        <Paged noun="message" none="No finished message fits." shown={answer.items.length} next={answer.next}>
+          <Table
+            // The table keeps its rows in place while it has the focus, but a new list has its own order.
+            key={isFormer}
+            caption="Finished messages, newest first"
+            columns={columnsOf(queue, answer.items)}
+            items={answer.items}
+            keyOf={({ cursor }) => cursor}
+          />
+        </Paged>
       )}
-      <p class="pages">
-        {answer !== undefined && answer.items.length > 0 && counted(answer.items.length, 'message')}
-        <PageButtons next={answer?.next} />
-      </p>
     </>
   )
 }

@@ -3,7 +3,7 @@
 import { signal } from '@preact/signals'
 import type { VNode } from 'preact'
 import type { ChildItem } from '../../src/tool/server/schema/answer/queues.ts'
-import { isGranted } from '../api/token.ts'
+import { onSignOut } from '../api/token.ts'
 import { type Action, ActionButton } from './action.tsx'
 import { NameLink, State, type Tone } from './text.tsx'
 
@@ -17,6 +17,8 @@ export const LATEST_MS: number = 2 ** 43
 
 /** Whether the user has asked for payloads and errors in lists of messages. The choice lasts until the page is reloaded. */
 export const showsPayloads = signal(false)
+
+onSignOut(() => (showsPayloads.value = false))
 
 const STATES: Readonly<Record<ChildItem['state'], readonly [tone: Tone, text: string]>> = {
   waiting: ['quiet', 'waiting'],
@@ -76,37 +78,5 @@ export function RetryButton({ queue, id, isHidden = false }: MessagePlace & { re
     query: { queue, id },
     done: (changed) => (changed === 0 ? 'The message is gone, or a worker has it.' : 'The message waits for a worker.'),
   }
-  return <ActionButton isHidden={isHidden} isDisabled={!isGranted('admin', 'queue', queue)} action={action} />
-}
-
-interface AddProps {
-  readonly queue: string
-  /** The message whose value and key the dialog offers. */
-  readonly like?: { readonly value?: unknown; readonly key: string }
-}
-
-export function AddButton({ queue, like }: AddProps): VNode {
-  const action: Action = {
-    label: like === undefined ? 'Add a message' : 'Add a copy',
-    question: 'Add this message to the queue?',
-    facts: { Queue: queue },
-    path: 'messages',
-    query: { queue },
-    asks: [
-      {
-        label: 'Value as JSON',
-        name: 'value',
-        isJson: true,
-        isNeeded: true,
-        first: JSON.stringify(like?.value, null, 2),
-      },
-      { label: 'Key, if it has one', name: 'key', pattern: /^/, first: like?.key },
-      { label: 'Delay in seconds, if it has one', name: 'delay', pattern: /^(\d{1,9}(\.\d+)?)?$/ },
-    ],
-    // Pass the typed JSON on as it is, because parsing would round large numbers.
-    body: ({ value, key, delay }) =>
-      `{"value":${value},"key":${JSON.stringify(key)},"delay":${Math.round(Number(delay) * 1000)}}`,
-    done: (_, id) => `Message ${id} was added.`,
-  }
-  return <ActionButton isDisabled={!isGranted('write', 'queue', queue)} action={action} />
+  return <ActionButton isHidden={isHidden} action={action} />
 }

@@ -1,7 +1,7 @@
 /** The messages of a queue by their state. Payloads and errors are fetched only when somebody asks for them. */
 
 import type { ComponentChildren, VNode } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
 import type { FinishedAnswer } from '../../src/tool/server/schema/answer/history.ts'
 import type {
   CausesAnswer,
@@ -17,7 +17,7 @@ import { count, counted } from '../number.ts'
 import { ActionButton } from './action.tsx'
 import { Causes, causeText } from './causes.tsx'
 import { ErrorLine } from './error-text.tsx'
-import { Failed, Missing } from './failure.tsx'
+import { Missing } from './failure.tsx'
 import { Choice, Filter, Menu } from './filter.tsx'
 import { History } from './history.tsx'
 import { PauseKeyButton } from './holds.tsx'
@@ -31,13 +31,16 @@ import {
   RetryButton,
   showsPayloads,
 } from './message-state.tsx'
-import { PageButtons } from './page-buttons.tsx'
+import { Paged } from './paged.tsx'
+import { messagesOf } from './selection.ts'
 import { type Column, Table } from './table.tsx'
-import { Count, Empty, Time } from './text.tsx'
+import { Count, Time } from './text.tsx'
 import { LINE_CHARACTERS, ValueLine } from './value.tsx'
 
 /** A longer page would push the charts far down. */
 const LIMIT = 25
+/** More causes would push the messages off the screen. */
+const SHOWN_CAUSES = 8
 const TABS = [
   ['waiting', 'Waiting'],
   ['delayed', 'Delayed'],
@@ -71,8 +74,9 @@ export function Messages({ queue, counts: whole }: MessagesProps): VNode {
   const { answer, error, isFormer } = useLive<MessagesAnswer>(
     isHistory ? undefined : `messages?${queryText({ ...filters, state, cause, ...range })}`,
   )
+  const [limit, setLimit] = useState(SHOWN_CAUSES)
   const causes = useLive<CausesAnswer>(
-    hasCauses ? `causes?${queryText({ ...filters, state, payloads })}` : undefined,
+    hasCauses ? `causes?${queryText({ ...filters, state, payloads, limit: Math.max(50, limit) })}` : undefined,
   ).answer
   const ofKey = useLive<QueueItem>(key === undefined ? undefined : `queue?${queryText({ queue, key })}`).answer
   const counts = key === undefined ? whole : ofKey
@@ -101,9 +105,14 @@ export function Messages({ queue, counts: whole }: MessagesProps): VNode {
       </Head>
       <Filters state={state} cause={cause} />
       {hasCauses && causes !== undefined && (
-        <Causes answer={causes} chosen={cause} choose={(one) => changeList({ [`${state}Cause`]: one })} />
+        <Causes
+          answer={causes}
+          limit={limit}
+          showMore={() => setLimit(Math.min(100_000, 10 * limit))}
+          chosen={cause}
+          choose={(one) => changeList({ [`${state}Cause`]: one })}
+        />
       )}
-      {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer === undefined || (isOpening && answer.total === 0) ? (
         <Missing error={error} />
       ) : (
@@ -188,7 +197,7 @@ function CancelButton({ queue, ofKey: key }: { readonly queue: string; readonly 
         label: 'Remove those of this key',
         question: (messages) => `Remove ${messages} for good?`,
         facts: { Queue: queue, Filter: `key is “${key}”`, Effect: 'Their handlers are aborted. Dead letters stay.' },
-        selection,
+        selection: messagesOf(selection),
         path: 'queue/purge',
         query: selection,
         isDangerous: true,
@@ -217,16 +226,16 @@ function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNod
   ].filter(Boolean)
   const common = {
     facts: { Queue: queue, Filter: chosen.join(', ') || 'none' },
-    selection: { ...selection, what: 'dead' },
+    selection: messagesOf({ ...selection, what: 'dead' }),
     path: 'queue/redrive',
     query: selection,
   }
   const has = useEngineHas()
-  const isDisabled = total === 0 && !isTotalMinimum
+  const obstacle = total === 0 && !isTotalMinimum && 'No dead letter fits.'
   return (
     <>
       <ActionButton
-        isDisabled={isDisabled}
+        obstacle={obstacle}
         action={{
           ...common,
           label: `Send back ${least}${count(total)}`,
@@ -237,7 +246,7 @@ function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNod
       />
       {has('queues.forget') && (
         <ActionButton
-          isDisabled={isDisabled}
+          obstacle={obstacle}
           action={{
             ...common,
             label: 'Move',
@@ -248,7 +257,7 @@ function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNod
         />
       )}
       <ActionButton
-        isDisabled={isDisabled}
+        obstacle={obstacle}
         action={{
           ...common,
           label: 'Delete',
@@ -271,7 +280,6 @@ interface ListProps {
 
 function MessageList({ queue, state, answer }: ListProps): VNode {
   const { items, total, next } = answer
-  if (total === 0 && next === undefined && !address.value.query.has('after')) return <Empty>No message fits.</Empty>
   return (
     <>
       {state === 'dead' && answer.sortedBy === 'sentAt' && items[0]?.state === 'dead' && (
@@ -280,14 +288,17 @@ function MessageList({ queue, state, answer }: ListProps): VNode {
       {answer.isOrderPartial === true && (
         <p class="note">The list is too long to sort at once, so it is sorted in sections.</p>
       )}
-      <Table caption="Messages" columns={columnsOf(queue, state, items)} items={items} keyOf={({ id }) => id} />
-      <p class="pages">
-        {items.length < total && `${count(items.length)} of `}
-        {answer.isTotalMinimum === true && 'at least '}
-        {counted(total, 'message')}
-        {total > 1 && (answer.sortedBy === 'diedAt' ? ', latest first' : ', oldest first')}
-        <PageButtons next={next} />
-      </p>
+      <Paged
+        noun="message"
+        none="No message fits."
+        shown={items.length}
+        total={total}
+        next={next}
+        isMinimum={answer.isTotalMinimum}
+        remark={total > 1 && (answer.sortedBy === 'diedAt' ? ', latest first' : ', oldest first')}
+      >
+        <Table caption="Messages" columns={columnsOf(queue, state, items)} items={items} keyOf={({ id }) => id} />
+      </Paged>
     </>
   )
 }

@@ -5,17 +5,16 @@ import { useState } from 'preact/hooks'
 import type { RunItem, RunsAnswer } from '../../src/tool/server/schema/answer/workflows.ts'
 import { address, linkTo, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
-import { counted } from '../number.ts'
 import { duration } from '../time.ts'
 import { codesOf } from './error-text.tsx'
-import { Failed, Missing } from './failure.tsx'
+import { Missing } from './failure.tsx'
 import { Choice, Filter, Menu, TimeFilter } from './filter.tsx'
-import { PageButtons } from './page-buttons.tsx'
+import { Paged } from './paged.tsx'
 import { SelectionActions } from './run-actions.tsx'
 import { capitalized, hasEnded, RUN_STATES, RunLink, StateOfRun } from './run-state.tsx'
 import { type Column, Table } from './table.tsx'
 import { Tasks } from './tasks.tsx'
-import { Empty, Time } from './text.tsx'
+import { Time } from './text.tsx'
 
 const LIMIT = 50
 const STATES = [['', 'Any'] as const, ...RUN_STATES.map((state) => [state, capitalized(state)] as const)]
@@ -44,35 +43,34 @@ export function Runs({ names }: { readonly names: readonly string[] }): VNode {
         <TimeFilter name="from" label="Started from" />
         <TimeFilter name="until" label="Started before" />
         {workflow !== undefined && <Opener workflow={workflow} />}
-        <Filter name="label" label="Label" />
+        <Filter
+          name="label"
+          label="Label"
+          problem={typed !== '' && label === undefined && 'To filter by a label, write it as name=value.'}
+        />
       </div>
-      {typed !== '' && label === undefined && <Empty>To filter by a label, write it as name=value.</Empty>}
-      {(typed === '' ? !!(workflow || from || until) : label !== undefined) && (
+      {!!(workflow || from || until || label) && (
         <SelectionActions selection={{ workflow: label === undefined ? workflow : name, state, label, from, until }} />
       )}
       <Tasks workflow={label === undefined ? workflow : name} />
-      {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer === undefined ? (
         <Missing error={error} />
       ) : (
-        <>
-          {answer.items.length === 0 ? (
-            <Empty>No run fits. Finished runs are kept for 7 days, unless their workflow sets another time.</Empty>
-          ) : (
-            <Table
-              // The table keeps its rows in place while it has the focus, but a new list has its own order.
-              key={isFormer}
-              caption="Runs, newest first"
-              columns={isOpen ? [...COLUMNS, ERROR_COLUMN] : COLUMNS}
-              items={answer.items}
-              keyOf={(run) => `${run.workflow} ${run.id}`}
-            />
-          )}
-          <p class="pages">
-            {answer.items.length > 0 && counted(answer.items.length, 'run')}
-            <PageButtons next={answer.next} />
-          </p>
-        </>
+        <Paged
+          noun="run"
+          none="No run fits. Finished runs are kept for 7 days, unless their workflow sets another time."
+          shown={answer.items.length}
+          next={answer.next}
+        >
+          <Table
+            // The table keeps its rows in place while it has the focus, but a new list has its own order.
+            key={isFormer}
+            caption="Runs, newest first"
+            columns={isOpen ? [...COLUMNS, ERROR_COLUMN] : COLUMNS}
+            items={answer.items}
+            keyOf={(run) => `${run.workflow} ${run.id}`}
+          />
+        </Paged>
       )}
     </section>
   )

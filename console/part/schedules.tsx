@@ -2,6 +2,7 @@
 
 import type { VNode } from 'preact'
 import type { ScheduleItem } from '../../src/tool/server/schema/answer/schedules.ts'
+import { useEngineHas } from '../api/engine.ts'
 import { duration, timeIn } from '../time.ts'
 import { ActionButton } from './action.tsx'
 import { type Column, Table } from './table.tsx'
@@ -75,6 +76,7 @@ function Next({ isPaused, next: [first, ...later], rule }: ScheduleItem): VNode 
 }
 
 function TriggerButton({ id, queue }: ScheduleItem): VNode {
+  const mayDouble = !useEngineHas()('queues.deduplication')
   return (
     <ActionButton
       action={{
@@ -83,7 +85,9 @@ function TriggerButton({ id, queue }: ScheduleItem): VNode {
         facts: { Queue: queue, Schedule: id, Effect: 'Its next times stay as they are.' },
         path: 'schedule/trigger',
         query: { queue, id },
-        done: (_, message) => `Message ${message} was sent.`,
+        request: (_, deduplicate) => ({ query: { deduplicate } }),
+        mayDouble,
+        done: (_, sent) => `Message ${sent.id} was sent.`,
       }}
     />
   )

@@ -4,6 +4,7 @@ import { signal } from '@preact/signals'
 import type { ComponentChildren, RefObject, VNode } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { address, changeList } from '../address.ts'
+import { Fact } from './text.tsx'
 
 export interface Column<Item> {
   readonly title: string
@@ -14,6 +15,8 @@ export interface Column<Item> {
   readonly isNumber?: boolean
   /** Whether the cells have sentences, such as errors. They wrap, and on a phone they get a row of their own. */
   readonly isProse?: boolean
+  /** Whether a phone shows the column below its row. A long table has no room for that, and leaves it out. */
+  readonly isMinor?: boolean
   /** The width of the column in pixels. Columns without a width share the rest. */
   readonly width?: number
   readonly cell: (item: Item) => ComponentChildren
@@ -59,7 +62,8 @@ PHONE.addEventListener('change', () => {
 export function Table<Item>(props: TableProps<Item>): VNode {
   const { offset = 0, total = props.items.length, onRange, detail } = props
   const apart = isPhone.value ? props.columns.slice(1).find(({ isProse }) => isProse) : undefined
-  const columns = props.columns.filter((column) => column !== apart)
+  const minors = props.columns.filter(({ isMinor }) => isMinor && isPhone.value)
+  const columns = props.columns.filter((column) => column !== apart && !minors.includes(column))
   const body = useRef<HTMLTableSectionElement>(null)
   const range = useVisible(body, total)
   // Only the rows of a whole table may differ in their height.
@@ -90,8 +94,7 @@ export function Table<Item>(props: TableProps<Item>): VNode {
             if (item === undefined) return <Gap key={`row ${index}`} rows={1} />
             const key = props.keyOf(item)
             const row = <Row key={key} item={item} index={index} columns={columns} />
-            const prose = apart?.cell(item)
-            const below = prose ? <div class="prose">{prose}</div> : detail?.(item)
+            const below = asideOf(item, apart, isWhole ? minors : []) ?? detail?.(item)
             return below === undefined
               ? row
               : [row, <Below key={`${key} below`} columns={columns.length} content={below} />]
@@ -99,6 +102,30 @@ export function Table<Item>(props: TableProps<Item>): VNode {
           <Gap rows={total - end} />
         </tbody>
       </table>
+    </div>
+  )
+}
+
+/** The cells that a phone shows below their row. */
+function asideOf<Item>(
+  item: Item,
+  apart: Column<Item> | undefined,
+  minors: readonly Column<Item>[],
+): VNode | undefined {
+  const prose = apart?.cell(item)
+  if (!prose && minors.length === 0) return undefined
+  return (
+    <div class="prose">
+      {prose}
+      {minors.length > 0 && (
+        <dl class="minor">
+          {minors.map(({ title, cell }) => (
+            <Fact key={title} name={title}>
+              {cell(item)}
+            </Fact>
+          ))}
+        </dl>
+      )}
     </div>
   )
 }

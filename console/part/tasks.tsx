@@ -1,13 +1,13 @@
 /** The progress of long actions, which the server runs by itself. */
 
 import type { VNode } from 'preact'
-import { useState } from 'preact/hooks'
 import type { TaskItem, TasksAnswer } from '../../src/tool/server/schema/answer/tasks.ts'
 import { queryText } from '../address.ts'
 import { type Live, useLive } from '../api/live.ts'
-import { type ApiError, call } from '../api/request.ts'
-import { isGranted } from '../api/token.ts'
+import { call } from '../api/request.ts'
+import type { Need } from '../api/token.ts'
 import { count, counted } from '../number.ts'
+import { Button, useChange } from './button.tsx'
 import { Failed } from './failure.tsx'
 import { State, Time, type Tone } from './text.tsx'
 
@@ -39,10 +39,10 @@ export function Tasks(place: TaskPlace): VNode {
 
 export function Task({ queue, workflow, task }: TaskPlace & { readonly task: TaskItem }): VNode {
   const { id, action, state, changed, total, startedAt } = task
-  const [error, setError] = useState<ApiError>()
+  const { isBusy, error, run } = useChange()
   const [path, noun] = queue === undefined ? ['runs/task/stop', 'run'] : ['task/stop', 'message']
-  const stop = (): void => void call('POST', path, { queue, workflow, id }).catch(setError)
-  const mayStop = isGranted('admin', queue === undefined ? 'workflow' : 'queue', queue ?? workflow ?? '')
+  const stop = (): void => run(() => call('POST', path, { queue, workflow, id }))
+  const need: Need = ['admin', queue === undefined ? 'workflow' : 'queue', queue ?? workflow ?? '']
   const failure = task.error ?? error
   return (
     <>
@@ -53,9 +53,9 @@ export function Task({ queue, workflow, task }: TaskPlace & { readonly task: Tas
         {state === 'running' ? (
           <>
             <progress aria-label={TITLES[action]} {...(total === undefined ? {} : { max: total, value: changed })} />
-            <button type="button" disabled={!mayStop} onClick={stop}>
+            <Button need={need} isBusy={isBusy} press={stop}>
               Stop
-            </button>
+            </Button>
           </>
         ) : (
           <span class="quiet">

@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { JsonValue } from '../../src/tool/server/schema/answer/basic.ts'
+import { jsonText } from '../json.ts'
 import { bytes, count } from '../number.ts'
 
 /** How much of a value is shown at first. A browser needs seconds to lay out a megabyte. */
@@ -11,7 +12,7 @@ const FIRST_CHARACTERS = 20_000
 export const LINE_CHARACTERS = 300
 
 export function Value({ value }: { readonly value: JsonValue | undefined }): VNode {
-  const text = useMemo(() => (value === undefined ? 'none' : JSON.stringify(value, null, 2)), [value])
+  const text = useMemo(() => (value === undefined ? 'none' : jsonText(value, 2)), [value])
   const [isWhole, setIsWhole] = useState(false)
   const isLong = text.length > FIRST_CHARACTERS
   return (
@@ -37,8 +38,8 @@ interface LineProps {
 /** Shows a value, or the beginning that the server has sent of it, as one line of a list. */
 export function ValueLine({ value, valueStart, valueBytes }: LineProps): VNode {
   if (valueBytes !== undefined) return <span class="none">{bytes(valueBytes)}</span>
-  const text = valueStart === undefined ? JSON.stringify(value)?.slice(0, LINE_CHARACTERS) : `${valueStart}…`
-  if (text === undefined) return <span class="none">–</span>
+  const text = valueStart === undefined ? jsonText(value).slice(0, LINE_CHARACTERS) : `${valueStart}…`
+  if (text === '') return <span class="none">–</span>
   return (
     <span class="code excerpt" title={text}>
       {text}

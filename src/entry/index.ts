@@ -184,7 +184,7 @@ export type {
 export { defineQueue } from '../api/message/queue.ts'
 export type { ExponentialDelayOptions, JitterOptions, LinearDelayOptions, RetryPolicy } from '../api/message/retry.ts'
 export { exponentialDelay, fixedDelay, linearDelay } from '../api/message/retry.ts'
-export type { BackfillRange } from '../api/message/schedule/manual-firings.ts'
+export type { BackfillRange, TriggerOptions } from '../api/message/schedule/manual-firings.ts'
 export type { NextFiringsOptions } from '../api/message/schedule/next-firings.ts'
 export type {
   CalendarDay,

@@ -11,9 +11,7 @@ import { open } from '../../src/entry/index.ts'
 import { fill, SCRIPT } from './data.ts'
 import { PathProxy } from './proxy.ts'
 import { browserPath, load, REBOUND, Site } from './site.ts'
-
-/** A limit that ends tests which would otherwise wait for ever. */
-const TIMEOUT_MS = 180_000
+import { focused, go, press, seen, TIMEOUT_MS, tabTo } from './steps.ts'
 
 describe.skipIf(browserPath === undefined)('the console', () => {
   let site: Site
@@ -400,8 +398,8 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   test('when the server refuses its token, the console stops all requests and asks for another token', async () => {
     await go(page, 'overview')
     await seen(page, 'Every shard has a leader.')
-    await page.goto(new URL('#token=wrong', page.url()).href)
-    await seen(page, 'The token is not valid any more')
+    await page.goto(new URL('#token=wrong.one', page.url()).href)
+    await seen(page, 'The token belongs to another cluster, or is incomplete.')
     const requests: string[] = []
     page.on('request', (request) => requests.push(request.url()))
     await page.getByLabel('Token').fill(site.token)
@@ -410,27 +408,3 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await seen(page, 'Every shard has a leader.')
   })
 })
-
-async function go(page: Page, place: string): Promise<void> {
-  await page.goto(new URL(`#/${place}`, page.url()).href)
-}
-
-async function seen(page: Page, text: string): Promise<void> {
-  await page.getByText(text).first().waitFor({ timeout: TIMEOUT_MS })
-}
-
-/** Presses the last button with this name, which is that of a dialog if one is open. */
-async function press(page: Page, name: string): Promise<void> {
-  await page.getByRole('button', { name, exact: true }).last().click({ timeout: TIMEOUT_MS })
-}
-
-function focused(page: Page): Promise<string | undefined> {
-  return page.evaluate('document.activeElement?.textContent')
-}
-
-async function tabTo(page: Page, text: string): Promise<void> {
-  for (let presses = 0; (await focused(page)) !== text; presses++) {
-    if (presses === 60) throw new Error(`the key Tab does not reach '${text}'`)
-    await page.keyboard.press('Tab')
-  }
-}

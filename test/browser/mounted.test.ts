@@ -6,10 +6,12 @@ import session from 'express-session'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { createHandler } from '../../src/entry/http.ts'
-import { defineQueue, open, type Troupe } from '../../src/entry/index.ts'
+import { defineMap, defineQueue, open, type Troupe } from '../../src/entry/index.ts'
 import { browserPath, launchBrowser } from './site.ts'
+import { press, TIMEOUT_MS } from './steps.ts'
 
 const emails = defineQueue<string>('emails')
+const prices = defineMap('prices')
 
 describe.skipIf(browserPath === undefined)("the console under an application's path and login", () => {
   const users = new Map<string, string>()
@@ -29,6 +31,7 @@ describe.skipIf(browserPath === undefined)("the console under an application's p
   beforeAll(async () => {
     ;[troupe, browser] = await Promise.all([open(), launchBrowser()])
     await troupe.queue(emails).send('to bob')
+    await troupe.map(prices).set('tea', 5)
     const authorize = ({ sessionID }: Request) => {
       const name = users.get(sessionID)
       return name !== undefined && { name, grants: ['admin'] }
@@ -62,6 +65,13 @@ describe.skipIf(browserPath === undefined)("the console under an application's p
     await page.getByText('Workers get no new messages.').first().waitFor()
     await page.goto(`${url}/admin/troupe/#/audit`)
     await page.locator('tr', { hasText: 'emails' }).getByText('Änn').waitFor()
+    await page.goto(`${url}/admin/troupe/#/map?map=prices&key=tea`)
+    await press(page, 'Edit')
+    await page.getByLabel('Value as JSON').fill('6')
+    await press(page, 'Save')
+    await expect.poll(async () => (await troupe.map(prices).get('tea'))?.value, { timeout: TIMEOUT_MS }).toBe(6)
+    await page.goto(`${url}/admin/troupe/#/audit?filter=tea`)
+    await page.locator('tr', { hasText: 'prices, key tea' }).getByText('Änn').waitFor()
     expect(faults).toEqual([])
   })
 

@@ -60,9 +60,13 @@ export class Site {
   }
 
   /** Makes a token with only these grants. */
-  async tokenWith(...grants: readonly string[]): Promise<string> {
-    const { stdout } = await troupe(['token', ...grants.flatMap((grant) => ['--grant', grant])])
-    return stdout.trim()
+  tokenWith(...grants: readonly string[]): Promise<string> {
+    return this.tokenBy(...grants.flatMap((grant) => ['--grant', grant]))
+  }
+
+  /** Makes a token with these options of `troupe token`. */
+  async tokenBy(...options: readonly string[]): Promise<string> {
+    return (await troupe(['token', ...options])).stdout.trim()
   }
 
   /** The address of the console on this node. */

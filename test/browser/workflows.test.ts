@@ -309,7 +309,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
       return page.getByRole('button', { name: /signal|Resume|Cancel|Kill|Fork/, disabled: false }).allTextContents()
     }
     expect(await enabledWith('admin:queue', 'admin:workflow:other')).toEqual([])
-    await seen('you need the grant admin:workflow:order')
+    await seen('you lack the grants admin:workflow:order, write:workflow:order')
     expect(await enabledWith('write:workflow')).toEqual(['Send a signal'])
     expect(await enabledWith('admin:workflow:ord*')).toEqual([
       'Send a signal',

@@ -1,4 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
+import { storageOf } from '../../src/api/runtime/open-troupe.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, defineTopic } from '../../src/entry/index.ts'
 import { checkBackup } from '../../src/native/client/backup/check.ts'
@@ -64,9 +65,9 @@ test('after a restoration, tables, lags and the audit count records, and not the
   old = await Scene.begin({ shards: SHARDS })
   const prices = defineTopic<number>('prices', { compact: true, partitions: 1 })
   const first = old.application().troupe
-  const action = (at: number): never => ({ at }) as never
+  const action = (time: number): never => ({ time }) as never
   for (const key of ['tea', 'milk']) await old.settled(first.topic(prices).publish(1, { key }))
-  for (const at of [1, 2]) await old.settled(new Audit(first).add(action(at)))
+  for (const at of [1, 2]) await old.settled(new Audit(storageOf(first), first).add(action(at)))
   await old.settled(first.topic(prices).reset('shop', 'earliest'))
   copy = await restored(await backUp(old))
   const { troupe } = copy.application()
@@ -81,11 +82,11 @@ test('after a restoration, tables, lags and the audit count records, and not the
   }
   expect(await copy.settled(lags())).toEqual([2, 1, 0])
   expect(await copy.settled(topic.groups())).toMatchObject([{ group: 'shop', partitions: [{ lagRecords: 3 }] }])
-  const audit = new Audit(troupe)
+  const audit = new Audit(storageOf(troupe), troupe)
   await copy.settled(audit.add(action(3)))
-  const pages = [0, 2].map((offset) => audit.page({ offset, limit: 2 }, {}))
+  const pages = [0, 2].map((offset) => audit.page({ filter: '', offset, limit: 2 }, {}))
   expect((await copy.settled(Promise.all(pages))).map(({ items }) => items)).toEqual([
-    [{ at: 3 }, { at: 2 }],
-    [{ at: 1 }],
+    [{ time: 3 }, { time: 2 }],
+    [{ time: 1 }],
   ])
 })

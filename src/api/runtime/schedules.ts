@@ -5,7 +5,7 @@ import type { WallMillis } from '../../base/time.ts'
 import type { CallOptions, Sent } from '../../contract/contract.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import type { MessageParts } from '../message/parts.ts'
-import { type BackfillRange, backfill, trigger } from '../message/schedule/manual-firings.ts'
+import { type BackfillRange, backfill, type TriggerOptions, trigger } from '../message/schedule/manual-firings.ts'
 import { readNextFirings } from '../message/schedule/next-firings.ts'
 import { listSchedules, pauseSchedule, removeSchedule, type ScheduleState } from '../message/schedule/schedule.ts'
 
@@ -47,7 +47,7 @@ export interface TroupeSchedules {
    * Sends the message of a schedule now, even if the schedule is paused. Its times stay as they are. Resolves with
    * undefined if the schedule does not exist.
    */
-  trigger(queue: { readonly name: string }, id: string, options?: CallOptions<Duration>): Promise<Sent | undefined>
+  trigger(queue: { readonly name: string }, id: string, options?: TriggerOptions): Promise<Sent | undefined>
 
   /**
    * Sends the messages of a schedule for its past times in a range, at most 1,000 and the oldest first. A time that got

@@ -13,6 +13,8 @@ const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g
 /** V8 finds these two patterns seven times as fast as `\d{16}|…`. */
 const MANY_DIGITS = new RegExp('\\d'.repeat(16))
 const LARGE_EXPONENT = /\d[eE]\+?\d{3}/
+/** Shorter integers are exact. */
+const LONG_INTEGER = new RegExp(`[:,[]-?${'\\d'.repeat(17)}`)
 const SHOWN_DIGITS = 80
 const INTEGER = /^-?\d+$/
 
@@ -66,4 +68,14 @@ export function checkNesting(text: string, what: string, most: JsonLimits): void
   if (parts <= most.parts && items <= most.items) return
   const limit = parts > most.parts ? `${most.parts} arrays and objects` : `${most.items} items`
   throw new TroupeError('TOO_LARGE', `${what} must have at most ${limit}: ${most.remedy}`)
+}
+
+/** Gives the large integers in JSON their exact digits. `JSON.stringify` writes 2 ** 60 with zeros at its end. */
+export function withExactNumbers(text: string): string {
+  if (!LONG_INTEGER.test(text)) return text
+  let isInString = false
+  return text.replace(ESCAPE_QUOTE_OR_NUMBER, (part) => {
+    if (part === '"') isInString = !isInString
+    return isInString || !INTEGER.test(part) ? part : `${BigInt(Number(part))}`
+  })
 }

@@ -14,6 +14,7 @@ export type Ability =
   | 'queues.messages'
   | 'queues.held'
   | 'queues.forget'
+  | 'queues.deduplication'
   | 'schedules'
   | 'topics'
   | 'topics.list'
@@ -45,6 +46,7 @@ export function profileOf(driver: FacetDriver): EngineProfile {
     'queues.messages': messages,
     'queues.held': typeof messages?.held === 'function',
     'queues.forget': typeof messages?.forget === 'function',
+    'queues.deduplication': driver.queues && !lacks.includes('queues.deduplication'),
     schedules: driver.schedules,
     topics: driver.topics,
     'topics.list': topicAdmin,

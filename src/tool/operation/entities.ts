@@ -103,10 +103,15 @@ export const LIST_ENTITIES: Operation<
   },
 }
 
-export const SHOW_ENTITY: Operation<Opened, One, Promise<ShownEntity>, { readonly payloads: boolean }> = {
+export const SHOW_ENTITY: Operation<
+  Opened,
+  One,
+  Promise<ShownEntity>,
+  { readonly payloads: boolean; readonly offset?: number }
+> = {
   summary: 'show the state and the timers of an entity, without calling it',
   fields: { entity: PLACED, id: ID },
-  call: async (troupe, { entity, id, payloads, ...options }) => {
+  call: async (troupe, { entity, id, payloads, offset = 0, ...options }) => {
     checkKey(id)
     const { driver, codec } = storageOf(troupe)
     const { map, timers: queue } = definitionOf(entity)
@@ -114,7 +119,7 @@ export const SHOW_ENTITY: Operation<Opened, One, Promise<ShownEntity>, { readonl
     if (found.value === undefined || !isPresent(decodeRecord(found.value)))
       throw notFound(`there is no entity '${entity}' with id '${id}'`)
     const record = decodeRecord(found.value)
-    const timers = [...record.timers].slice(0, MOST_TIMERS).map(async ([name, timer]) => ({
+    const timers = [...record.timers].slice(offset, offset + MOST_TIMERS).map(async ([name, timer]) => ({
       ...(await findTimer(troupe, { entity, id, name, timer }, options).catch(
         (error: unknown) => ignoreUnsupported(error) ?? storedTimer(name, timer),
       )),

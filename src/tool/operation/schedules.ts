@@ -12,7 +12,7 @@ import { defined } from '../../base/argument.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { Sent } from '../../contract/contract.ts'
 import { HEADERS, QUEUE, queueNamed } from './dataset.ts'
-import { type FieldsOf, optionalChoice, required, text } from './field.ts'
+import { type FieldsOf, optionalChoice, optionalText, required, text } from './field.ts'
 import type { Method, Operation, WithValue } from './operation.ts'
 import { time } from './time-field.ts'
 
@@ -49,9 +49,13 @@ export const SET_SCHEDULE: Method<
   call: (troupe, { queue, id, time: when, ...options }) => troupe.schedule(queueNamed(queue), id, when, options),
 }
 
-export const TRIGGER_SCHEDULE: Operation<Scheduler, ScheduleName, Promise<Sent | undefined>> = {
+export const TRIGGER_SCHEDULE: Operation<
+  Scheduler,
+  ScheduleName & { readonly deduplicate?: string },
+  Promise<Sent | undefined>
+> = {
   summary: 'send the message of a schedule now',
-  fields: SCHEDULE_NAME,
+  fields: { ...SCHEDULE_NAME, deduplicate: optionalText('A repeat with this id sends nothing.', 'ID') },
   call: ({ schedules }, { queue, id, ...options }) => schedules.trigger(queueNamed(queue), id, options),
 }
 

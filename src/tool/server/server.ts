@@ -1,15 +1,15 @@
 /** Answers HTTP requests: checks who asks, finds the route, and turns errors into answers. */
 
-import { defined, invalidArgument } from '../../base/argument.ts'
+import { invalidArgument } from '../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { lazy } from '../../base/lazy.ts'
 import type { Clock, Millis, Timer } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
-import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
 import { isRefusal } from '../../telemetry/log/limits.ts'
-import { checkGranted, isGranted, MissingGrants } from './access/grant.ts'
+import { checkGranted, MissingGrants } from './access/grant.ts'
 import { checkHost, checkOrigin } from './access/guard.ts'
 import { type Identity, readToken, type Signer } from './access/token.ts'
+import { audited } from './audited.ts'
 import { readSearch } from './http/address.ts'
 import type { HttpAnswer, HttpRequest } from './http/exchange.ts'
 import { failureAnswer, failureOf, jsonAnswer } from './http/failure.ts'
@@ -18,7 +18,7 @@ import { streamAnswer } from './http/stream.ts'
 import { type HealthPorts, healthAnswer } from './route/health.ts'
 import type { Asked, Route } from './route/route.ts'
 import { ROUTES } from './route/routes.ts'
-import type { AuditItem, HealthAnswer } from './schema/answer/cluster.ts'
+import type { HealthAnswer } from './schema/answer/cluster.ts'
 import { placeIn } from './service/holdings.ts'
 import type { Services } from './service/services.ts'
 
@@ -116,12 +116,14 @@ async function run(ports: Ports, request: HttpRequest, { place, route }: Found):
     grants: identity.grants,
     read: (get) => readForPage(ports, { ...request, lasting: lasting() }, identity, get),
   }
-  checkGrant(route, asked)
-  const { right, kind } = route.access
-  if (right === 'admin' && kind === 'queue')
-    await services.receivers.giveBack(placeIn(identity.namespace, kind, request.query.get(kind) ?? ''))
-  const act = (): Promise<unknown> => route.run(services, asked)
-  const value = await (route.isAction === true ? audited(ports, { place, route, identity, asked }, act) : act())
+  const act = async (): Promise<unknown> => {
+    checkGrant(route, asked)
+    const { right, kind } = route.access
+    if (right === 'admin' && kind === 'queue')
+      await services.receivers.giveBack(placeIn(identity.namespace, kind, request.query.get(kind) ?? ''))
+    return await route.run(services, asked)
+  }
+  const value = await (route.isAction === true ? audited(services, { place, route, identity, asked }, act) : act())
   if (isStream(value)) return streamAnswer(value, services.ports)
   return asked.undo === undefined ? jsonAnswer(value) : { ...jsonAnswer(value), undo: asked.undo }
 }
@@ -198,62 +200,6 @@ function checkGrant({ access }: Pick<Route, 'access'>, { request, grants }: Pick
   const dataset = name === undefined ? undefined : (request.query.get(name) ?? undefined)
   const need = { right, kind, name: dataset }
   checkGranted(grants, alsoReads === true ? [need, { ...need, right: 'read' }] : [need])
-}
-
-interface Action extends Found {
-  readonly identity: Identity
-  readonly asked: Asked
-}
-
-/**
- * Adds an entry to the audit for each action of an administrator or a person, also for one that fails. Programs, which
- * have smaller rights, would fill it with their daily work.
- */
-async function audited(ports: Ports, action: Action, act: () => Promise<unknown>): Promise<unknown> {
-  const { place, identity } = action
-  const add = async (result: Pick<AuditItem, 'changed' | 'error'>, made?: string): Promise<void> => {
-    const names = administered(action)
-    if (names.length === 0) return
-    const { audit, nodes, clock } = ports.services()
-    const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, ...runOf(action, made) }
-    const addFor = (name: string): Promise<void> =>
-      audit.add({ ...entry, name, ...result }).catch((error: unknown) => {
-        ports.failed(`the list of actions lacks ${place} on '${name}' by ${identity.name}`, error)
-      })
-    await Promise.all(names.map(addFor))
-  }
-  try {
-    const value = await act()
-    const { changed, id, task } = value as { readonly changed?: number; readonly id?: string; readonly task?: string }
-    const rest = task === undefined ? undefined : ports.services().tasks.restOf(task)
-    await add(changed === undefined ? {} : { changed }, id)
-    // A second entry has the rest of a long action.
-    rest?.then(add).catch(() => undefined)
-    return value
-  } catch (error) {
-    await add({ error: isTroupeError(error) ? error.code : 'INTERNAL' })
-    throw error
-  }
-}
-
-/**
- * Names the runs that an action on a workflow is about.
- *
- * @param made the id that the action has chosen
- */
-function runOf({ route, place, asked }: Action, made: string | undefined): Pick<AuditItem, 'run' | 'labels'> {
-  if (place.startsWith('POST /api/runs/')) return { labels: asked.request.query.getAll('label').join(', ') }
-  return route.access.kind === 'workflow' ? defined({ run: asked.request.query.get('id') ?? made }) : {}
-}
-
-/** Returns the full names of the datasets that a person or an administrator of them changes. */
-function administered({ route: { access }, identity, asked }: Action): readonly string[] {
-  const { grants, namespace, isPerson = false } = identity
-  const inQuery = { ...access, name: asked.request.query.get(access.name ?? '') ?? '' }
-  const changed = asked.needs?.filter(({ right }) => right !== 'read') ?? [inQuery]
-  return changed
-    .filter((need) => isPerson || isGranted(grants, { ...need, right: 'admin' }))
-    .map(({ name = '' }) => (namespace === '' ? name : `${namespace}${NAMESPACE_MARK}${name}`))
 }
 
 function reported(ports: Ports, { signal }: Pick<HttpRequest, 'signal'>, error: unknown): unknown {

@@ -3,7 +3,7 @@
 import { waitAtMost } from '../../api/data/waiting.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { JoinedSignal } from '../../call/aborts.ts'
+import { JoinedSignal, onAbort } from '../../call/aborts.ts'
 import type { Mountable } from '../../platform/telemetry/mountable.ts'
 import { placeOfThread } from '../../platform/thread/thread-file.ts'
 import { HTTP } from '../../telemetry/log/limits.ts'
@@ -98,6 +98,8 @@ export class MountedApi {
       note,
       health: this.#health,
     })
+    const { audit } = this.#services
+    onAbort(this.ending, () => void audit.close())
   }
 
   /** Writes the user into the page, which then asks for no token. */

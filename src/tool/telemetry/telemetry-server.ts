@@ -232,8 +232,10 @@ export class TelemetryServer implements ApiPorts {
     if (client.isClient) this.#health = { state: 'ready' }
     try {
       const health = (): HealthAnswer => this.#presentHealth()
+      const [{ http }, port] = [this.#data, this.#server?.port]
       this.#services = await openServices(ports, {
         ...client,
+        http: http && port !== undefined ? formatAddress({ ...http, port }) : undefined,
         health,
         ...charts,
         store: this.#traces.store,
@@ -260,7 +262,11 @@ export class TelemetryServer implements ApiPorts {
     this.#isClosing = true
     this.#credentials.close()
     const exports = [this.#traces.close(), this.#endMetricExport?.(), this.#events?.close(LAST_EXPORT_MS)]
-    await Promise.all([this.#server?.close(), ...exports])
+    const closeServer = async (): Promise<void> => {
+      await this.#server?.close()
+      await this.#services?.audit.close()
+    }
+    await Promise.all([closeServer(), ...exports])
     await this.#connected?.close()
     this.#parent.close()
   }

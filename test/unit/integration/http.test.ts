@@ -161,7 +161,7 @@ describe('the mounted handler', { tags: 'long' }, () => {
     expect(await (await put('1')).json()).toEqual({ error: { code: 'FORBIDDEN', message } })
   })
 
-  test('the audit names administrators and people with a cookie, but no programs with smaller rights', async () => {
+  test('the audit names administrators and people with a cookie, and only counts programs with smaller rights', async () => {
     await mount()
     await put('1')
     user = { name: 'bob', grants: ['write'] }
@@ -169,7 +169,9 @@ describe('the mounted handler', { tags: 'long' }, () => {
     user = { name: 'robot', grants: ['write'] }
     await put('3')
     user = ANN
-    expect(await json('/api/audit')).toMatchObject({ items: [{ by: 'bob' }, { by: ANN.name }] })
+    expect(await json('/api/audit')).toMatchObject({
+      items: [{ by: 'robot', count: 1 }, { by: 'bob', key: 'tea' }, { by: ANN.name }],
+    })
   })
 
   test.each([

@@ -42,7 +42,7 @@ export interface KindEntry {
 
 /** The calls that maps of all kinds have. */
 export interface KindMap {
-  get(key: string, options?: CallOptions): Promise<Omit<KindEntry, 'key'> | undefined>
+  get(key: string, options?: CallOptions): Promise<(Omit<KindEntry, 'key'> & { readonly context?: string }) | undefined>
   set(key: string, value: unknown, options?: KindWriteOptions): Promise<Pick<KindEntry, 'revision'>>
   delete(key: string, options?: KindWriteOptions): Promise<Pick<KindEntry, 'revision'> & { readonly existed: boolean }>
   scan(options?: KindScanOptions): AsyncIterable<KindEntry>
@@ -118,7 +118,8 @@ function withAllValues(opener: MapOpener, map: KnownMap): KindMap {
   return {
     get: async (key, options) => {
       const found = await all.get(key, options)
-      return found && entryOf(found)
+      // The context is not enumerable, so that commands do not print it.
+      return found && Object.defineProperty(entryOf(found), 'context', { get: () => found.context })
     },
     set: async (key, value, { others = [], ...options } = {}) => {
       const [oldest, ...newer] = [value, ...others].reverse()

@@ -9,6 +9,7 @@ import type { CallOptions, OutgoingMessage, ScheduleStatus, Sent } from '../../.
 import { dueTimeOf, firingOf } from '../../../contract/convention/schedule.ts'
 import { CALL_OPTIONS, checkedCall } from '../../data/call.ts'
 import { checkDate } from '../../data/date.ts'
+import { checkBound } from '../../data/key.ts'
 import type { MessageParts } from '../parts.ts'
 import { timesOf } from './firing-times.ts'
 import { checkNames } from './schedule.ts'
@@ -21,27 +22,33 @@ export interface BackfillRange {
   readonly until?: WallMillis
 }
 
+/** Options of `troupe.schedules.trigger`. */
+export interface TriggerOptions extends CallOptions<Duration> {
+  /** A repeat with this id sends nothing. */
+  readonly deduplicate?: string
+}
+
 interface Named {
   readonly queue: { readonly name: string }
   readonly id: string
 }
 
 const RANGE_OPTIONS: ReadonlySet<string> = new Set(['from', 'until'])
+const TRIGGER_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'deduplicate'])
 const MOST_TIMES = 1000
 const MICROSECOND = 0.001
 
-export async function trigger(
-  parts: MessageParts,
-  named: Named,
-  given: CallOptions<Duration>,
-): Promise<Sent | undefined> {
-  const options = checkedCall('troupe.schedules.trigger', given, CALL_OPTIONS)
+export async function trigger(parts: MessageParts, named: Named, given: TriggerOptions): Promise<Sent | undefined> {
+  const { deduplicate, ...options } = checkedCall('troupe.schedules.trigger', given, TRIGGER_OPTIONS)
+  if (deduplicate !== undefined) checkBound('deduplicate', deduplicate)
   const schedule = await find(parts, named, options)
   if (schedule === undefined) return undefined
   // A microsecond tells this firing from a due one, and from other triggers of the same millisecond.
   for (let at = Math.floor(parts.clock.wallTime()) + MICROSECOND; ; at += MICROSECOND) {
-    const sent = await send(parts, schedule, firingOf(schedule.id, schedule, at), options)
-    if (!sent.isDuplicate) return sent
+    const firing = firingOf(schedule.id, schedule, at)
+    const own = firing.deduplication && deduplicate && { ...firing.deduplication, id: `${schedule.id}#${deduplicate}` }
+    const sent = await send(parts, schedule, own ? { ...firing, deduplication: own } : firing, options)
+    if (own || !sent.isDuplicate) return sent
   }
 }
 

@@ -23,6 +23,8 @@ export interface Need {
   readonly right: Right
   readonly kind: Kind
   readonly name?: string | undefined
+  /** The keys that the request changes there, for the audit. */
+  readonly keys?: readonly unknown[] | undefined
 }
 
 /** The names of Troupe's own datasets, such as the list of actions, begin with this. */

@@ -1,6 +1,7 @@
 /** Turns errors into answers of the HTTP API. */
 
 import { type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
+import { withExactNumbers } from '../../../base/value/json.ts'
 import type { Failure } from '../schema/answer/basic.ts'
 import type { HttpAnswer } from './exchange.ts'
 
@@ -66,6 +67,6 @@ export function jsonAnswer(
   return {
     status,
     headers: { 'content-type': 'application/json', 'cache-control': 'no-store', ...headers },
-    body: `${JSON.stringify(value)}\n`,
+    body: `${withExactNumbers(JSON.stringify(value))}\n`,
   }
 }

@@ -15,6 +15,11 @@ export function listOf<Item>(name: string, list: readonly Item[], most: number =
   )
 }
 
+/** Returns the keys of a list whose items are not checked yet. */
+export function keysIn(list: unknown): readonly unknown[] {
+  return Array.isArray(list) ? list.map((item) => Object(item).key) : []
+}
+
 /** Reads each item of a batch. An error names the item, such as `messages[3]`. */
 export function readEach<Item, Read>(name: string, list: readonly Item[], read: (item: Item) => Read): readonly Read[] {
   return listOf(name, list).map((item, index) => {

@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../../base/argument.ts'
 import { LIST_ACTORS } from '../../operation/cluster.ts'
-import { integer, required, texts } from '../../operation/field.ts'
+import { integer, required, textOrEmpty, texts } from '../../operation/field.ts'
 import { follow } from './live.ts'
 import { routeOf } from './operation-route.ts'
 import { type Routes, route } from './route.ts'
@@ -24,7 +24,11 @@ export const CLUSTER_ROUTES: Routes = {
     summary: 'Describe nodes, groups and leaders, and list problems.',
     access: { right: 'read', kind: 'cluster' },
     query: {},
-    answer: ({ overview }, { options }) => overview.describe(options),
+    answer: async ({ overview, nodes }, { options }) => {
+      const answer = await overview.describe(options)
+      const isNode = answer.nodes.some(({ node }) => node === nodes.self)
+      return { ...answer, ...(isNode && { servedBy: nodes.self }), consoles: nodes.consoles(answer.nodes) }
+    },
   }),
   'GET /api/actors': routeOf(LIST_ACTORS, onTroupe('read', 'cluster'), {
     answer: async ({ perform }) => {
@@ -48,6 +52,7 @@ export const CLUSTER_ROUTES: Routes = {
     summary: 'List the actions that were taken through this API, the newest first.',
     access: { right: 'read', kind: 'cluster' },
     query: {
+      filter: textOrEmpty('Words that an entry must have, such as a name or a key. Case is ignored.'),
       offset: integer('How many actions to skip.', 0, 1_000_000, 0),
       limit: integer('The most actions to return.', 0, 1_000, 100),
     },

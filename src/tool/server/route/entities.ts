@@ -69,9 +69,9 @@ export const ENTITY_STATE_ROUTES: Routes = {
     },
   }),
   'GET /api/entity': routeOf(SHOW_ENTITY, onTroupe('read', 'entity'), {
-    query: { payloads: PAYLOADS },
-    answer: async ({ perform, query: { payloads } }) => {
-      const { revision, timers, state, events, ...head } = await perform({ payloads })
+    query: { payloads: PAYLOADS, offset: integer('How many timers to skip.', 0, Number.MAX_SAFE_INTEGER, 0) },
+    answer: async ({ perform, query: { payloads, offset } }) => {
+      const { revision, timers, state, events, ...head } = await perform({ payloads, offset })
       return {
         ...head,
         revision: `${revision}`,

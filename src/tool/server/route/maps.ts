@@ -28,6 +28,7 @@ import { entryItem, isEndless, listedItem, previewItem } from '../schema/entry.t
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { VALUE_LIMIT } from '../schema/message.ts'
 import { meantMap, readKey } from '../service/map-handle.ts'
+import { checkContext, IF_CONTEXT } from './context.ts'
 import { listed, listFields, sortedSlice } from './list.ts'
 import { routeOf, type Target } from './operation-route.ts'
 import { pageOf } from './page.ts'
@@ -104,24 +105,26 @@ export const MAP_ROUTES: Routes = {
   'GET /api/value': routeOf(GET_KEY, READER, {
     answer: async ({ perform, query: { key } }) => {
       const found = await perform()
-      if (found !== undefined) return entryItem({ key, ...found }, true)
+      if (found !== undefined) return { ...entryItem({ key, ...found }, true), ...defined({ context: found.context }) }
       throw notFound('the map has no such key')
     },
   }),
   'PUT /api/value': routeOf(SET_KEY, onMap('write', { open: mapOfKind }), {
     note: 'The body is the value alone.',
-    query: { context: CONTEXT },
+    query: { context: CONTEXT, ifContext: IF_CONTEXT },
     body: (json) => fromJson(json as JsonValue),
-    answer: async ({ perform, query: { context }, body }) => {
+    answer: async ({ perform, subject, query, body, options }) => {
+      const context = (await checkContext(subject, query, options)) ?? query.context
       const { revision } = await perform({ value: body, ...defined({ context }) })
       return { revision: `${revision}` }
     },
   }),
   'DELETE /api/value': routeOf(DELETE_KEY, onMap('write', { open: mapOfKind, needsTtl: false, isDeleted: true }), {
-    query: { context: CONTEXT },
-    answer: async ({ perform, query: { context } }) => ({
-      changed: (await perform(defined({ context }))).existed ? 1 : 0,
-    }),
+    query: { context: CONTEXT, ifContext: IF_CONTEXT },
+    answer: async ({ perform, subject, query, options }) => {
+      const context = (await checkContext(subject, query, options)) ?? query.context
+      return { changed: (await perform(defined({ context }))).existed ? 1 : 0 }
+    },
   }),
   'POST /api/map/clear': routeOf(CLEAR_MAP, onMap('admin', { isCleared: true }), {
     answer: async ({ perform }, { mapNames }) => ({ changed: await perform().finally(() => mapNames.forget()) }),

@@ -28,7 +28,6 @@ import { onQueue } from './targets.ts'
 
 /** The most messages that one request reads to find those that fit its filter. */
 const MOST_READ = 100_000
-const MOST_CAUSES = 50
 const CAUSES_MS: Millis = 1000
 const FILTERS = {
   ...DEAD_LETTERS,
@@ -99,6 +98,7 @@ export const MESSAGE_ROUTES: Routes = {
       queue: QUEUE,
       state: choice('Dead letters, or messages that wait for their next attempt.', 'dead', 'delayed'),
       ...FILTERS,
+      limit: integer('The most causes to return.', 1, MOST_READ, 50),
       payloads: PAYLOADS,
     },
     answer: async ({ troupe, clock }, { query, options }) => {
@@ -113,7 +113,7 @@ export const MESSAGE_ROUTES: Routes = {
         if (isSelected(message, { ...query, cause: undefined })) causes.add(message)
       }
       const { items } = causes
-      return { items: items.slice(0, MOST_CAUSES), total: items.length, read, isPartial }
+      return { items: items.slice(0, query.limit), total: items.length, read, isPartial }
     },
   }),
   'DELETE /api/message': routeOf(REMOVE_MESSAGE, onQueue('admin'), { answer: changedOne }),

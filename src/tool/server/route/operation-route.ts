@@ -20,6 +20,7 @@ interface Facts<Query, Body, Use, Answer> extends Pick<Route, 'isAction'> {
   readonly query?: Query
   /** The fields of the operation that are members of the body are no parameters. */
   readonly body?: BodyReader<Body>
+  readonly keys?: (body: Body) => readonly unknown[]
   readonly answer: (use: Use, services: Services) => Answer | Promise<Answer>
 }
 

@@ -20,6 +20,7 @@ export const RESULT_ROUTES: Routes = {
     access: { right: 'write', kind: 'queue', name: 'queue', alsoReads: true },
     query: { queue: QUEUE, wait: waitField('How long to wait for the result.', 1) },
     body: readMessage,
+    keys: ({ key }) => [key],
     answer: ({ troupe }, { query, body, header, lasting }) =>
       troupe
         .queue(queueNamed(query.queue))

@@ -64,6 +64,8 @@ interface Facts<Query extends Fields, Body, Answer> {
   readonly body?: BodyReader<Body>
   /** Returns the rights that a request needs on the datasets in its body. */
   readonly needs?: (body: Body) => readonly Need[]
+  /** Returns the keys in the body, for the audit. The body is not checked yet. */
+  readonly keys?: (body: Body) => readonly unknown[]
   /** Default: `parseJson`. */
   readonly parse?: (text: string) => unknown
   /** Whether the audit lists each use of the route. Default: if it needs the right `write` or `admin`. */
@@ -93,6 +95,7 @@ export interface Asked {
   undo?: (() => void) | undefined
   /** The rights that the body needs, as soon as it is read. */
   needs?: readonly Need[]
+  keys?: readonly unknown[] | undefined
 }
 
 type AllAnswers = Answers & { readonly [Place in keyof Streams]: AsyncIterable<Streams[Place] | PlacedEvent> }
@@ -103,7 +106,7 @@ export type Routes = { readonly [Place in keyof AllAnswers]?: Route<AllAnswers[P
 export function route<Query extends Fields, Answer, Body = undefined>(
   facts: Facts<Query, Body, Answer>,
 ): Route<Answer> {
-  const { answer, body: readBody, needs, parse = parseJson, ...rest } = facts
+  const { answer, body: readBody, needs, keys, parse = parseJson, ...rest } = facts
   return {
     isAction: ['write', 'admin'].includes(facts.access.right),
     ...rest,
@@ -114,6 +117,7 @@ export function route<Query extends Fields, Answer, Body = undefined>(
       const query = readQuery(facts.query, request.query)
       const body = readBody === undefined ? undefined : readBody(parse(await textOf(request)))
       if (readBody === undefined && facts.access.right === 'admin') await refuseBody(request)
+      asked.keys = keys?.(body as Body)
       if (needs !== undefined) {
         asked.needs = needs(body as Body)
         checkGranted(grants, asked.needs)

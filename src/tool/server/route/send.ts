@@ -13,7 +13,7 @@ import type { PublishedAnswer } from '../schema/answer/topics.ts'
 import type { SentAnswer } from '../schema/answer/work.ts'
 import type { MessageBody } from '../schema/body.ts'
 import { MESSAGE_OPTIONS, RECORD_OPTIONS } from '../service/transaction-plan.ts'
-import { readEach } from './batch.ts'
+import { keysIn, readEach } from './batch.ts'
 import { routeOf, type Target } from './operation-route.ts'
 import { type BodyReader, members, type Routes, route } from './route.ts'
 import { sentOptions, sentValue } from './sent.ts'
@@ -46,6 +46,7 @@ const PUBLISHER: Target<{ readonly topic: typeof TOPIC }, Pick<TroupeTopic<unkno
 export const SEND_ROUTES: Routes = {
   'POST /api/messages': routeOf(SEND_MESSAGE, onQueue('write'), {
     body: readMessage,
+    keys: ({ key }) => [key],
     answer: ({ perform, body, header }) =>
       perform({ ...sentOptions(body, header), value: sentValue(body) }).then(sentAnswer),
   }),
@@ -55,6 +56,7 @@ export const SEND_ROUTES: Routes = {
     access: TO_QUEUE,
     query: { queue: QUEUE },
     body: members<'POST /api/messages/send'>('messages'),
+    keys: ({ messages }) => keysIn(messages),
     answer: async ({ troupe, clock }, { query, body, header, options }) => {
       const definition = queueNamed(query.queue)
       const queue = troupe.queue(definition)
@@ -71,6 +73,7 @@ export const SEND_ROUTES: Routes = {
   }),
   'POST /api/records': routeOf(PUBLISH_RECORD, PUBLISHER, {
     body: readRecord,
+    keys: ({ key }) => [key],
     answer: ({ perform, body, header }) =>
       perform({ ...sentOptions(body, header), value: sentValue(body) }).then(publishedAnswer),
   }),
@@ -80,6 +83,7 @@ export const SEND_ROUTES: Routes = {
     access: TO_TOPIC,
     query: { topic: TOPIC },
     body: (json) => readEach('records', members<'POST /api/records/publish'>('records')(json).records, readRecord),
+    keys: keysIn,
     answer: async ({ troupe, topics }, { query, body, header, options }) => {
       if (body.length === 0) return { items: [] }
       const items = await topics.use(options, async (find) => {

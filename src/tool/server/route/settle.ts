@@ -65,10 +65,7 @@ export const SETTLE_ROUTES: Routes = {
     query: { queue: QUEUE },
     body: (json) =>
       readEach('settlements', members<'POST /api/messages/settle'>('settlements')(json).settlements, readSettlement),
-    needs: (all) => {
-      const needs = all.flatMap(({ plan }) => (plan === undefined ? [] : needsOf(plan)))
-      return [...new Map(needs.map((need) => [`${need.kind} ${need.name}`, need])).values()]
-    },
+    needs: (all) => all.flatMap(({ plan }) => (plan === undefined ? [] : needsOf(plan))),
     isAction: true,
     answer: async (services, call) => {
       const settle = inOrder(settler(services, call))

@@ -15,9 +15,14 @@ export const TRACE_ROUTES: Routes = {
       filter: textOrEmpty(
         'Words that a trace must have: parts of names or errors, the id, or `attribute=value` such as `messaging.message.id=…`.',
       ),
+      offset: integer('How many traces to skip.', 0, 100_000, 0),
       limit: integer('The most traces to return.', 0, 1_000, 100),
     },
-    answer: ({ perform, query: { filter, limit } }) => perform({ text: filter, limit }),
+    answer: async ({ perform, query: { filter, offset, limit } }) => {
+      const next = offset + limit
+      const { items, silent } = await perform({ text: filter, limit: next + 1 })
+      return { items: items.slice(offset, next), silent, ...(items.length > next && { next }) }
+    },
   }),
   'GET /api/trace': routeOf(SHOW_TRACE, TRACES, { answer: ({ perform }) => perform() }),
   'POST /v1/traces': route({

@@ -14,7 +14,8 @@ import {
 import type { JsonValue } from '../schema/answer/basic.ts'
 import { foundItem, readItems } from '../schema/entry.ts'
 import { fromJson } from '../schema/json-value.ts'
-import { listOf } from './batch.ts'
+import { keysIn, listOf } from './batch.ts'
+import { checkContext, IF_CONTEXT } from './context.ts'
 import { routeOf } from './operation-route.ts'
 import { members, type Routes } from './route.ts'
 import { sentValue } from './sent.ts'
@@ -24,7 +25,9 @@ const ENTRY_MEMBERS: ReadonlySet<string> = new Set(['key', 'value'])
 
 export const VALUE_ROUTES: Routes = {
   'POST /api/value/touch': routeOf(TOUCH_KEY, onMap('write'), {
-    answer: async ({ perform }) => {
+    query: { ifContext: IF_CONTEXT },
+    answer: async ({ perform, subject, query, options }) => {
+      await checkContext(subject, query, options)
       const { existed, revision } = await perform()
       return existed ? { changed: 1, revision: `${revision}` } : { changed: 0, revision: '0' }
     },
@@ -55,6 +58,7 @@ export const VALUE_ROUTES: Routes = {
   'POST /api/values/set': routeOf(SET_MANY, onMap('write'), {
     note: 'Each key is a write of its own.',
     body: (json) => listOf('entries', members<'POST /api/values/set'>('entries')(json).entries, MANY_KEYS_LIMIT),
+    keys: keysIn,
     answer: async ({ perform, body }) => {
       const entries = body.map((entry) => {
         refuseUnknownOptions('each of the `entries`', entry, ENTRY_MEMBERS)
@@ -67,6 +71,7 @@ export const VALUE_ROUTES: Routes = {
   'POST /api/values/delete': routeOf(DELETE_MANY, onMap('write', { needsTtl: false }), {
     note: 'Each key is a write of its own.',
     body: (json) => listOf('keys', members<'POST /api/values/delete'>('keys')(json).keys, MANY_KEYS_LIMIT),
+    keys: (keys) => keys,
     answer: async ({ perform, body: keys }) => ({ changed: await perform({ keys }) }),
   }),
 }

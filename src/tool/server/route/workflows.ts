@@ -1,13 +1,15 @@
 /** Routes that list, count and watch the runs of workflows, and change many at once. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import type { RunListOptions, RunSummary } from '../../../api/workflow/definition/handle.ts'
-import { badArgument, defined, invalidArgument } from '../../../base/argument.ts'
+import type { RunSummary } from '../../../api/workflow/definition/handle.ts'
+import { invalidArgument } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
+import type { Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ALL_NAMESPACES } from '../../../contract/convention/namespace.ts'
 import { PAYLOADS } from '../../operation/dataset.ts'
-import { type Fields, integer, optionalText } from '../../operation/field.ts'
+import { type Fields, integer, optionalChoice, optionalInteger, optionalText, required } from '../../operation/field.ts'
 import {
   CANCEL_RUNS,
   DELETE_RUNS,
@@ -20,16 +22,21 @@ import {
   WATCH_RUNS,
 } from '../../operation/workflows.ts'
 import { MissingGrants } from '../access/grant.ts'
-import type { DeletedRunsAnswer, RunItem } from '../schema/answer/workflows.ts'
+import type { ChangedRunsAnswer, RunItem } from '../schema/answer/workflows.ts'
 import { runItem } from '../schema/run.ts'
 import { listed, listFields, sortedSlice } from './list.ts'
 import { routeOf } from './operation-route.ts'
 import { pageOf } from './page.ts'
-import type { Route, Routes } from './route.ts'
+import { type Route, type Routes, route } from './route.ts'
+import { countOf, cursorOf, positionOf, searchOf, selectedRuns } from './run-selection.ts'
 import { onAll, onTroupe } from './targets.ts'
 import { BACKGROUND, retryInBackground } from './tasks.ts'
 
-const CURSOR = /^(\d{1,15}),([^,]+),(.+)$/s
+const COUNT_MS: Millis = 2000
+const MOST = optionalInteger(
+  'Fail with CONFLICT, and delete nothing, if more finished runs fit. Give it the counted number.',
+  0,
+)
 
 type MayRead = (workflow: string) => boolean
 
@@ -53,7 +60,7 @@ export const WORKFLOW_ROUTES: Routes = {
       payloads: PAYLOADS,
     },
     answer: async ({ perform, query: { workflow, after, limit, payloads }, options, may }, { troupe }) => {
-      const page = defined({ after: positionOf(after), limit: limit + 1 })
+      const page = { ...positionOf(after), limit: limit + 1 }
       const mayRead: MayRead = (name) => may('read', 'workflow', name)
       // Only a grant for all workflows fits the empty name.
       const found =
@@ -63,7 +70,7 @@ export const WORKFLOW_ROUTES: Routes = {
       return pageOf(found, {
         limit,
         itemOf: (run) => runItem(run, payloads),
-        cursorOf: (last) => `${last.startedAt},${last.workflow},${last.id}`,
+        cursorOf,
       })
     },
   }),
@@ -72,15 +79,45 @@ export const WORKFLOW_ROUTES: Routes = {
     answer: ({ perform, query, lasting, may }) =>
       changes(perform({ signal: lasting() }), query.payloads, (workflow) => may('read', 'workflow', workflow)),
   }),
+  'GET /api/runs/selection': route({
+    summary:
+      'Count the runs that an action would change. Give the action `shown` as its `until`, so that it leaves later runs alone.',
+    access: onTroupe('read', 'workflow').access,
+    query: {
+      ...LIST_RUNS.fields,
+      action: required(optionalChoice('The action.', ['cancel', 'kill', 'resume', 'delete', 'retry'])),
+      code: RETRY_RUNS.fields.code,
+      after: optionalText('Continue behind this run: `next` of the previous answer.'),
+      shown: integer('`shown` of the previous answer.', 0, Number.MAX_SAFE_INTEGER, 0),
+    },
+    answer: async ({ troupe, clock }, { query: { action, after, shown, ...search }, options, may }) => {
+      if (!may('read', 'workflow', search.workflow ?? '')) throw new MissingGrants(['read:workflow'])
+      const end = clock.now() + COUNT_MS
+      const [newest] =
+        shown > 0 ? [] : await Array.fromAsync(LIST_RUNS.call(troupe, { ...options, ...searchOf(search), limit: 1 }))
+      const until = `${newest === undefined ? shown : Math.floor(newest.startedAt) + 1}`
+      let total = 0
+      for await (const run of selectedRuns(
+        troupe,
+        action,
+        { ...search, until: Number(until), ...positionOf(after) },
+        options,
+      )) {
+        total++
+        if (clock.now() >= end) return { total, shown: until, next: cursorOf(run) }
+      }
+      return { total, shown: until }
+    },
+  }),
   'POST /api/runs/cancel': byLabel(CANCEL_RUNS),
   'POST /api/runs/kill': byLabel(KILL_RUNS),
   'POST /api/runs/resume': byLabel(RESUME_RUNS),
-  'POST /api/runs/delete': byLabel(DELETE_RUNS),
+  'POST /api/runs/delete': byLabel(DELETE_RUNS, { most: MOST }),
   'POST /api/runs/retry': byLabel(RETRY_RUNS, { background: BACKGROUND }),
 }
 
 /** A token for only some workflows is refused, because it would change only a part of the runs. */
-function byLabel(operation: RunsOrder, own: Fields = {}): Route<DeletedRunsAnswer> {
+function byLabel(operation: RunsOrder, own: Fields = {}): Route<ChangedRunsAnswer> {
   return routeOf(operation, onTroupe('admin', 'workflow'), {
     note: `${operation === RETRY_RUNS ? '' : 'It needs a `label`. '}Without \`workflow\`, the token needs the right for all workflows.`,
     query: own,
@@ -95,16 +132,18 @@ function byLabel(operation: RunsOrder, own: Fields = {}): Route<DeletedRunsAnswe
         const all = await troupe.workflows.summary({ ...options, limit: 0 })
         if (!all.every(({ workflow }) => may('admin', 'workflow', workflow))) throw new MissingGrants(['admin:cluster'])
       }
-      return query.background ? retryInBackground(services, query.workflow, perform) : perform({ signal: lasting() })
+      if (query.background) return retryInBackground(services, query.workflow, perform)
+      const fitting = query.most === undefined ? 0 : await countOf(selectedRuns(troupe, 'delete', query, options))
+      if (fitting > Number(query.most ?? 0))
+        throw new TroupeError(
+          'CONFLICT',
+          `${fitting} finished runs fit now, and \`most\` is ${query.most}: count them again`,
+        )
+      const result = await perform({ signal: lasting() })
+      const halted = operation === CANCEL_RUNS && (await countOf(selectedRuns(troupe, 'resume', query, options)))
+      return halted ? { ...result, halted } : result
     },
   })
-}
-
-function positionOf(after: string | undefined): RunListOptions['after'] {
-  if (after === undefined) return undefined
-  const [, time, workflow = '', id] = CURSOR.exec(after) ?? []
-  if (id === undefined) throw badArgument('after', '`next` of the previous answer', after)
-  return { startedAt: Number(time), workflow, id }
 }
 
 /** A token for some workflows gets a list of each, so that the runs of the others cost it nothing. */

@@ -1,63 +1,152 @@
 /**
- * Keeps the actions that people take through the HTTP API, in a topic of the cluster. If the engine cannot keep this
- * topic, the server logs each action, and remembers it until it ends.
+ * Keeps the actions that are taken through the HTTP API, in two topics of the cluster: one has each action of an
+ * operator, and one counts those of programs. If the engine cannot keep these topics, the server logs each action of an
+ * operator, and remembers the entries until it ends.
  */
 
+import { waitAtMost } from '../../../api/data/waiting.ts'
 import { defineTopic, type TroupeTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import { randomId } from '../../../base/random.ts'
+import type { Millis, Timer } from '../../../base/time.ts'
+import { isOutage, LONG_PAUSES, type RetryPorts, retry } from '../../../call/retry.ts'
+import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ignoreUnsupported } from '../../operation/dataset.ts'
-import type { Page } from '../schema/answer/basic.ts'
-import type { AuditItem } from '../schema/answer/cluster.ts'
+import type { AuditAnswer, AuditItem } from '../schema/answer/cluster.ts'
 
-const MOST_ACTIONS = 10_000
-const ACTIONS = defineTopic<AuditItem>('troupe/audit', {
-  partitions: 1,
-  retention: '90d',
-  maxRecords: MOST_ACTIONS,
-})
+const MOST_ENTRIES = 10_000
+const RULES = { partitions: 1, retention: '90d', maxRecords: MOST_ENTRIES } as const
+const ACTIONS = defineTopic<AuditItem>('troupe/audit', RULES)
+const COUNTS = defineTopic<AuditItem>('troupe/audit-counts', RULES)
+const MINUTE_MS: Millis = 60_000
+/** How long an action, or the end of the server, waits for the engine to take its entries. */
+const WAIT_MS: Millis = 2_000
+const AT_ONCE = 100
+/** Stands in a count for several routes or datasets. */
+const SEVERAL = '*'
 
-interface Range {
+interface Search {
+  /** Words that an entry must have. */
+  readonly filter: string
   readonly offset: number
   readonly limit: number
 }
 
+type Ports = RetryPorts & { readonly random: Parameters<typeof randomId>[0] }
+
 export class Audit {
-  readonly #topic: TroupeTopic<AuditItem> | undefined
-  readonly #note: ((action: string) => void) | undefined
-  /** The actions that the engine has not taken, the newest first. */
-  #unkept: readonly AuditItem[] = []
+  readonly #ports: Ports
+  readonly #troupe: Troupe | undefined
+  readonly #note: (action: string) => void
+  /** The entries that the engine has not taken, by the keys of their records. A key tells repeated records apart. */
+  readonly #unkept = new Map<string, AuditItem>()
+  /** The counts of this minute, by token and outcome. */
+  readonly #counts = new Map<string, AuditItem>()
+  readonly #closing = new AbortController()
+  #minute: Timer | undefined
+  #isCatchingUp = false
 
   /** @param troupe undefined if its engine cannot read the records of a topic back */
-  constructor(troupe: Troupe | undefined, note?: (action: string) => void) {
+  constructor(ports: Ports, troupe: Troupe | undefined, note: (action: string) => void = () => {}) {
+    this.#ports = ports
+    this.#troupe = troupe
     this.#note = note
-    this.#topic = troupe?.topic(ACTIONS)
   }
 
-  async add(action: AuditItem): Promise<void> {
-    const publish = async (): Promise<unknown> => this.#topic?.publish(action, { timeout: 5_000 })
-    if ((await publish().catch(ignoreUnsupported)) !== undefined) return
-    this.#unkept = [action, ...this.#unkept.slice(0, MOST_ACTIONS - 1)]
-    this.#note?.(`the engine keeps no audit, so only this log has the action ${JSON.stringify(action)}`)
+  /** Never rejects. During an outage, the entry waits in memory. */
+  async add(entry: AuditItem): Promise<void> {
+    const key = randomId(this.#ports.random).toString(36)
+    this.#unkept.set(key, entry)
+    const [oldest] = this.#unkept.size > MOST_ENTRIES ? this.#unkept : []
+    if (oldest !== undefined) this.#unkept.delete(oldest[0])
+    if (!this.#isCatchingUp) await this.#publish(key, entry).catch((error: unknown) => this.#catchUp(error))
+    if (this.#unkept.has(key) && entry.count === undefined)
+      this.#note(`the engine has not taken this entry of the audit: ${JSON.stringify(entry)}`)
   }
 
-  /** Returns a page of the audit: the newest actions first. */
-  async page(range: Range, options: CallOptions): Promise<Page<AuditItem>> {
-    const kept = await this.#read(range, options).catch(ignoreUnsupported)
-    return kept ?? { items: this.#unkept.slice(range.offset, range.offset + range.limit), total: this.#unkept.length }
+  /** Counts an action of a program. That needs no call of the engine before the end of the minute. */
+  count({ time, node, by, action, name, error }: AuditItem): void {
+    const key = `${error} ${by}`
+    const known = this.#counts.get(key) ?? { time, node, by, action, name, ...(error && { error }) }
+    this.#counts.set(key, {
+      ...known,
+      action: known.action === action ? action : SEVERAL,
+      name: known.name === name ? name : SEVERAL,
+      count: (known.count ?? 0) + 1,
+    })
+    const { clock, scheduler } = this.#ports
+    if (!this.#closing.signal.aborted)
+      this.#minute ??= scheduler.at(clock.now() + MINUTE_MS - (time % MINUTE_MS), () => void this.#endMinute())
   }
 
-  async #read({ offset, limit }: Range, options: CallOptions): Promise<Page<AuditItem> | undefined> {
-    const topic = this.#topic
-    if (topic === undefined || this.#unkept.length > 0) return undefined
-    const [partition] = await topic.partitions(options)
-    if (partition === undefined) return { items: [], total: 0 }
-    const { first, end, records } = partition
-    const count = Math.max(0, records - offset)
-    // A restored topic has a gap in its offsets, so only reading from the beginning finds the position of a record.
-    const skipped = end - first === BigInt(records) ? Math.max(0, count - limit) : 0
-    const read = { ...options, partition: 0, from: first + BigInt(skipped), limit: count - skipped }
-    const found = count === 0 ? [] : (await topic.peek(read)).slice(-limit)
-    return { items: found.map(({ value }) => value).reverse(), total: records }
+  /** Stores the counts of the present minute. */
+  async close(): Promise<void> {
+    this.#closing.abort()
+    await this.#endMinute()
   }
+
+  /** Returns a page of the audit: the newest entries first. */
+  async page({ filter, offset, limit }: Search, options: CallOptions): Promise<AuditAnswer> {
+    const own = [...this.#unkept]
+    const counts = [...this.#counts.values()]
+    const reading = allEnded([ACTIONS, COUNTS].map((topic) => recordsOf(this.#troupe?.topic(topic), options)))
+    const kept = await reading.catch((error: unknown) =>
+      isOutage(error) ? undefined : (ignoreUnsupported(error) ?? []),
+    )
+    const words = filter.toLowerCase().split(' ')
+    const fits = ({ time: _time, ...entry }: AuditItem): boolean => {
+      const text = Object.values(entry).join(' ').toLowerCase()
+      return words.every((word) => text.includes(word))
+    }
+    const all = [...new Map([...(kept ?? []).flat(), ...own]).values(), ...counts]
+    const items = (filter === '' ? all : all.filter(fits)).reverse().sort((one, other) => other.time - one.time)
+    return { items: items.slice(offset, offset + limit), total: items.length, ...(kept ? {} : { isPartial: true }) }
+  }
+
+  #endMinute(): Promise<unknown> {
+    const counts = [...this.#counts.values()]
+    this.#counts.clear()
+    this.#minute?.cancel()
+    this.#minute = undefined
+    return waitAtMost(this.#ports, WAIT_MS, Promise.all(counts.map((entry) => this.add(entry))))
+  }
+
+  async #publish(key: string, entry: AuditItem): Promise<void> {
+    const topic = this.#troupe?.topic(entry.count === undefined ? ACTIONS : COUNTS)
+    if ((await topic?.publish(entry, { key, timeout: WAIT_MS })) !== undefined) this.#unkept.delete(key)
+  }
+
+  /** Offers the engine the waiting entries until it has taken them all. */
+  #catchUp(error: unknown): void {
+    const isTransient = (cause: unknown): boolean => !isTroupeError(cause, 'UNSUPPORTED', 'CLOSED')
+    if (this.#isCatchingUp || !isTransient(error)) return
+    this.#isCatchingUp = true
+    const publishAll = async (): Promise<void> => {
+      while (this.#unkept.size > 0) {
+        const some = this.#unkept.entries().take(AT_ONCE).toArray()
+        await allEnded(some.map(([key, entry]) => this.#publish(key, entry)))
+      }
+      this.#isCatchingUp = false
+    }
+    retry(this.#ports, { ...LONG_PAUSES, isTransient }, this.#closing.signal, publishAll).catch(() => {
+      this.#isCatchingUp = false
+    })
+  }
+}
+
+/** Reads all entries with their keys. The records of version 0.5.0 have no key. */
+async function recordsOf(
+  topic: TroupeTopic<AuditItem> | undefined,
+  options: CallOptions,
+): Promise<[string, AuditItem][]> {
+  const found: [string, AuditItem][] = []
+  let from = (await topic?.partitions(options))?.[0]?.first
+  while (topic !== undefined && from !== undefined) {
+    const page = await topic.peek({ ...options, partition: 0, from, limit: MOST_ENTRIES })
+    for (const { key, offset, value } of page) found.push([key || `#${offset}`, value])
+    from = page.next
+  }
+  return found
 }

@@ -58,6 +58,8 @@ export interface FromAll<Answer> extends Gathered {
 
 interface Meta {
   readonly node: string
+  /** The `host:port` at which the server listens. */
+  readonly http?: string | undefined
 }
 
 type Asking = { readonly ask: (self: ActorSelf<Partial<LocalAnswers>>, name: keyof Questions, input: never) => void }
@@ -91,6 +93,9 @@ export class PeerServers {
   readonly self: string
   readonly #room: Troupe
   readonly #answers: Partial<LocalAnswers>
+  /** The addresses of the other servers, as the last search has found them. */
+  readonly #addresses = new Map<string, string>()
+  #searching: Promise<unknown> | undefined
 
   /**
    * Creates the part of a server that asks the others.
@@ -104,9 +109,23 @@ export class PeerServers {
   }
 
   /** Lets the other servers find this one. */
-  async join(): Promise<void> {
+  async join(http?: string): Promise<void> {
     const actor = await this.#room.spawn(SERVER, { input: this.#answers })
-    await this.#room.actors.group<unknown, Meta>(ROOM).join(actor, { meta: { node: this.self } })
+    await this.#room.actors.group<unknown, Meta>(ROOM).join(actor, { meta: { node: this.self, http } })
+  }
+
+  /** Returns the known URLs of the other nodes' servers. Never waits for its search, because nodes may be down. */
+  consoles(members: readonly { readonly node: string; readonly address: string }[]): Record<string, string> {
+    if (members.length > 1)
+      this.#searching ??= this.#members()
+        .catch(() => undefined)
+        .then(() => (this.#searching = undefined))
+    const urls = members.flatMap(({ node, address }) => {
+      const http = node === this.self ? undefined : this.#addresses.get(node)
+      const host = address.replace(/:\d+$/, '')
+      return http === undefined ? [] : [[node, `http://${http.replace(/^(0\.0\.0\.0|\[::\])/, host)}/`]]
+    })
+    return Object.fromEntries(urls)
   }
 
   /**
@@ -169,6 +188,7 @@ export class PeerServers {
     const find = async () => this.#room.actors.group<unknown, Meta>(ROOM).members({ timeout: TIMEOUT_MS })
     // On an engine that connects no programs, this server is alone.
     const members = (await find().catch(ignoreUnsupported)) ?? []
+    for (const { meta } of members) if (meta.http !== undefined) this.#addresses.set(meta.node, meta.http)
     const all = members.map(({ actor, meta }) => [meta.node, actor as unknown as ActorRef<Asking>] as const)
     return new Map(all.filter(([node]) => node !== this.self))
   }

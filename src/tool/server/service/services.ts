@@ -72,6 +72,8 @@ export interface Connected {
   readonly node?: string
   readonly engine?: EngineProfile | undefined
   readonly queueTime?: Messages['time']
+  /** The `host:port` at which this server listens; undefined for one that an application has mounted. */
+  readonly http?: string | undefined
   /** Logs an action that the engine cannot keep in the audit. */
   readonly note?: (action: string) => void
   /** The traces that this server keeps. */
@@ -84,23 +86,9 @@ export interface Connected {
 }
 
 /** Asks the node for its name until it answers. Rejects with `CLOSED` if the client `troupe` is closed before. */
-export async function openServices(
-  ports: ServerPorts,
-  {
-    troupe,
-    within,
-    room,
-    isClient,
-    node,
-    engine,
-    queueTime,
-    note,
-    health,
-    series,
-    latency = () => undefined,
-    store,
-  }: Connected,
-): Promise<Services> {
+export async function openServices(ports: ServerPorts, connected: Connected): Promise<Services> {
+  const { troupe, within, room, isClient, node, engine, queueTime, note, health, series, store } = connected
+  const { latency = () => undefined } = connected
   const { clock, random } = ports
   const status = isClient ? undefined : await retryOutages(ports, {}, () => troupe.cluster.status())
   const self = status === undefined ? `(client ${randomId(random).toString(36)})` : (node ?? status.answeredBy ?? '')
@@ -117,7 +105,7 @@ export async function openServices(
     stopTask: ({ id, ...place }) => tasks.stop(place, id),
     ...traceAnswers(store),
   })
-  nodes.join().catch(() => undefined)
+  nodes.join(connected.http).catch(() => undefined)
   const overview = new Overview(troupe, clock, engine)
   const nodeNames: Services['nodeNames'] = async (options) =>
     engine?.lacks.includes('nodes') === true
@@ -139,7 +127,7 @@ export async function openServices(
     topics: new TopicNames(troupe, ports),
     mapNames: new MapNames(troupe, ports),
     histories: new Histories(ports),
-    audit: new Audit(engine?.lacks.includes('topics.records') === true ? undefined : troupe, note),
+    audit: new Audit(ports, engine?.lacks.includes('topics.records') === true ? undefined : troupe, note),
     overview,
     traces,
     nodeNames,

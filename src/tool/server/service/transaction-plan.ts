@@ -4,7 +4,7 @@ import { badArgument, invalidArgument, refuseUnknownOptions } from '../../../bas
 import { TRANSACTION_LIMIT } from '../../../base/limit.ts'
 import { SEND_MESSAGE } from '../../operation/queues.ts'
 import { PUBLISH_RECORD } from '../../operation/topics.ts'
-import type { Kind, Need, Right } from '../access/grant.ts'
+import type { Kind, Need } from '../access/grant.ts'
 import type { MessageBody, RecordBody, TransactionBody } from '../schema/body.ts'
 
 /** A transaction whose lists are all there, and whose items have the right members. */
@@ -61,20 +61,19 @@ function checkItem(what: string, item: unknown, needed: readonly string[], known
 export function needsOf(plan: Plan): readonly Need[] {
   const changed = new Set([...plan.set, ...plan.delete].map(({ map }) => map))
   const read = [...plan.get, ...plan.if.filter(({ map }) => !changed.has(map))].map(({ map }) => map)
-  const needs = (right: Right, kind: Kind, names: Iterable<string>): readonly Need[] =>
-    Array.from(new Set(names), (name) => ({ right, kind, name }))
+  const needs = <Item extends { readonly key?: string }>(
+    kind: Kind,
+    items: readonly Item[],
+    nameOf: (item: Item) => string,
+  ) =>
+    Array.from(
+      Map.groupBy(items, nameOf),
+      ([name, some]): Need => ({ right: 'write', kind, name, keys: some.map(({ key }) => key) }),
+    )
   return [
-    ...needs('read', 'map', read),
-    ...needs('write', 'map', changed),
-    ...needs(
-      'write',
-      'queue',
-      plan.send.map(({ queue }) => queue),
-    ),
-    ...needs(
-      'write',
-      'topic',
-      plan.publish.map(({ topic }) => topic),
-    ),
+    ...Array.from(new Set(read), (name): Need => ({ right: 'read', kind: 'map', name })),
+    ...needs('map', [...plan.set, ...plan.delete], ({ map }) => map),
+    ...needs('queue', plan.send, ({ queue }) => queue),
+    ...needs('topic', plan.publish, ({ topic }) => topic),
   ]
 }

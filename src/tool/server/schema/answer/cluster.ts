@@ -6,7 +6,7 @@ import type { BackupStatus } from '../../../../contract/model/backup.ts'
 import type { MovePlan } from '../../../../contract/model/moves.ts'
 import type { Acceptance, ClusterStatus, GroupStatus, MemberStatus } from '../../../../contract/model/status.ts'
 import type { NodeFacts } from '../../../../telemetry/node/facts.ts'
-import type { Gathered } from './basic.ts'
+import type { Gathered, Page } from './basic.ts'
 
 /** `GET /ready`: whether this node has loaded its data, and its calls reach all shards. */
 export interface HealthAnswer {
@@ -33,6 +33,10 @@ export interface ClusterAnswer extends Gathered {
   readonly now: number
   /** The node that gave this answer. */
   readonly answeredBy: string
+  /** The node of the HTTP server that was asked. Absent if its process has none. */
+  readonly servedBy?: string
+  /** The URLs at which the HTTP servers of the other nodes listen, by node. */
+  readonly consoles?: Readonly<Record<string, string>>
   readonly level: ClusterStatus['level']
   readonly nodes: readonly NodeAnswer[]
   readonly groups: readonly GroupStatus[]
@@ -67,7 +71,13 @@ export interface ActorsAnswer extends Gathered {
   readonly programs: readonly ProgramActors[]
 }
 
-/** An item of `GET /api/audit`, whose answer is a `Page`: the newest actions first. */
+/** `GET /api/audit`: the newest entries first. */
+export interface AuditAnswer extends Page<AuditItem> {
+  /** Set during an outage. The answer then has only the entries that this server has not stored yet. */
+  readonly isPartial?: boolean
+}
+
+/** An action of an operator, or the count of a program's actions in one minute. */
 export interface AuditItem {
   readonly time: number
   /** The node that ran the action. */
@@ -78,6 +88,14 @@ export interface AuditItem {
   readonly action: string
   /** The queue, map, topic, lock, rate limit, workflow or entity that the action was about. */
   readonly name: string
+  /** The keys that the action has named, separated by commas, up to 2,000 characters. */
+  readonly key?: string
+  /** The id of the message, schedule, entity or task. */
+  readonly id?: string
+  /** The further parameters that say what the action is about, as in `what=dead, to=emails`. */
+  readonly selection?: string
+  /** How many actions of a program the entry counts. Its `action` or `name` is `*` if they differ in it. */
+  readonly count?: number
   /** The id of the run, for an action on a workflow. */
   readonly run?: string
   /** The labels by which an action has selected runs, as in `customer=ann`. */

@@ -36,7 +36,7 @@ export interface EntityAnswer extends EntityItem {
   readonly state?: JsonValue
   /** The events that the definition's `apply` adds to `state`, if there are any. They need `payloads=true`. */
   readonly events?: readonly JsonValue[]
-  /** The first 100 timers. */
+  /** Up to 100 timers, from `offset` on. */
   readonly timers: readonly TimerItem[]
   readonly timerQueue: string
 }

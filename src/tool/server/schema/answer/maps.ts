@@ -42,6 +42,8 @@ export interface EntryItem {
    * changed the entry. It is 0 in an eventually consistent map, which has no revisions.
    */
   readonly revision: string
+  /** Only from `GET /api/value` on an eventually consistent map: names the values, for `ifContext` of a write. */
+  readonly context?: string
   /** The value of the entry. A list has it only if the request asked for payloads with `payloads=true`. */
   readonly value?: JsonValue
   /** Stands instead of a `value` that is longer than `valueLimit`: the beginning of its JSON. */

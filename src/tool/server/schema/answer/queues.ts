@@ -48,7 +48,7 @@ export interface MessageAnswer extends MessageItem {
   readonly result?: JsonValue
 }
 
-/** The answer of `GET /api/causes?queue=…`: the 50 most frequent causes of failures. */
+/** The answer of `GET /api/causes?queue=…`: the most frequent causes of failures. */
 export interface CausesAnswer extends Page<CauseItem> {
   /** How many messages the request has read. */
   readonly read: number

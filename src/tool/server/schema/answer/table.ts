@@ -6,7 +6,7 @@
 
 import type { Verdict } from '../../../../contract/contract.ts'
 import type { Changed, Gathered, Page } from './basic.ts'
-import type { ActorsAnswer, AuditItem, ClusterAnswer, StatusAnswer } from './cluster.ts'
+import type { ActorsAnswer, AuditAnswer, ClusterAnswer, StatusAnswer } from './cluster.ts'
 import type { EntitiesAnswer, EntityAnswer, EntityTypeItem } from './entity-state.ts'
 import type { FinishedAnswer, QueueEventItem } from './history.ts'
 import type { ExtendedAnswer, HeldAnswer, LockItem } from './locks.ts'
@@ -47,7 +47,7 @@ import type {
 } from './topics.ts'
 import type { ReceivedAnswer, ReplyAnswer, ResultAnswer, SentAnswer, SentManyAnswer, SettledAnswer } from './work.ts'
 import type {
-  DeletedRunsAnswer,
+  ChangedRunsAnswer,
   HistoryAnswer,
   RunAnswer,
   RunItem,
@@ -132,10 +132,11 @@ export interface Answers {
   'GET /api/workflows': Page<WorkflowItem>
   'GET /api/runs': RunsAnswer
   'POST /api/runs': StartedAnswer
-  'POST /api/runs/cancel': Changed
+  'GET /api/runs/selection': SelectionAnswer
+  'POST /api/runs/cancel': ChangedRunsAnswer
   'POST /api/runs/kill': Changed
   'POST /api/runs/resume': Changed
-  'POST /api/runs/delete': DeletedRunsAnswer
+  'POST /api/runs/delete': ChangedRunsAnswer
   'POST /api/runs/retry': ChangedSome
   'GET /api/runs/tasks': TasksAnswer
   'POST /api/runs/task/stop': Changed
@@ -154,7 +155,7 @@ export interface Answers {
   'GET /api/entity': EntityAnswer
   'DELETE /api/entity': Changed
   'GET /api/actors': ActorsAnswer
-  'GET /api/audit': Page<AuditItem>
+  'GET /api/audit': AuditAnswer
   'GET /api/logs': LogsAnswer
   'PUT /api/log-level': Gathered
   'GET /api/traces': TracesAnswer

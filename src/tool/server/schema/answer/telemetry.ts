@@ -22,6 +22,8 @@ export type LogItem = LogEvent
 /** `GET /api/logs?level&module&after&limit`: the newest events first. */
 export interface LogsAnswer extends Gathered {
   readonly items: readonly LogItem[]
+  /** With `filter` or `offset`: how many events fit. */
+  readonly total?: number
   /** Gives later events if the next request has this value as its parameter `after`. */
   readonly next: string
 }
@@ -29,6 +31,8 @@ export interface LogsAnswer extends Gathered {
 /** `GET /api/traces`: the newest traces first. */
 export interface TracesAnswer extends Gathered {
   readonly items: readonly TraceItem[]
+  /** Gives older traces if the next request has this value as its parameter `offset`; absent at the end. */
+  readonly next?: number
 }
 
 /**

@@ -71,9 +71,11 @@ export interface RunStreamItem extends Omit<RunStreamEntry, 'value'> {
   readonly unreadable?: string
 }
 
-export interface DeletedRunsAnswer extends Changed {
-  /** How many of the selected runs are still there, because they had not ended. */
+export interface ChangedRunsAnswer extends Changed {
+  /** After a deletion: how many of the selected runs are still there, because they had not ended. */
   readonly remaining?: number
+  /** After a cancellation: how many of the selected runs are paused or stuck, and so do not end by themselves. */
+  readonly halted?: number
 }
 
 export interface StartedAnswer {

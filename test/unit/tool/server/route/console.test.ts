@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { defineMap } from '../../../../../src/api/data/map/map.ts'
 import { defineEntity } from '../../../../../src/api/entity/definition/define.ts'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
@@ -216,4 +217,37 @@ test('a task can be stopped only in its own queue and namespace, and tells why i
   ])
   await pass(time, 601_000)
   expect(tasks.list(place)).toEqual([])
+})
+
+test('the server takes back its own text of a large number', async () => {
+  const api = await TestApi.open()
+  const map = api.troupe.map(defineMap('files'))
+  const value = { size: 2 ** 60, sizes: [-(2 ** 64), 0.1 + 0.2, 1e21], text: ',1152921504606847000' }
+  await map.set('a', value)
+  const { body } = await api.send('GET /api/value?map=files&key=a')
+  await api.get('PUT /api/value', '?map=files&key=b', /"value":(.*)}/.exec(`${body}`)?.[1])
+  expect((await map.get('b'))?.value).toEqual(value)
+})
+
+test('a search of the logs covers all that the nodes keep, and its pages reach the oldest event', async () => {
+  const api = await TestApi.open()
+  const events = Array.from(
+    { length: 231 },
+    (_, time) =>
+      ({
+        time,
+        level: 'warn',
+        node: 'n1',
+        module: 'disk',
+        code: 'SLOW',
+        message: time === 0 ? 'The first' : 'another',
+      }) as const,
+  )
+  vi.spyOn(api.troupe.cluster, 'events').mockImplementation(async ({ limit = 200 } = {}) => ({
+    events: events.slice(-limit),
+    next: '',
+    silent: [],
+  }))
+  expect(await api.get('GET /api/logs', '?filter=the+FIRST')).toMatchObject({ total: 1, items: [{ time: 0 }] })
+  expect(await api.get('GET /api/logs', '?offset=230')).toMatchObject({ total: 231, items: [{ time: 0 }] })
 })

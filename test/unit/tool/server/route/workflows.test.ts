@@ -399,3 +399,13 @@ describe('grants', () => {
     expect(await program.workflow(order).run('a').status()).toMatchObject({ state: 'waiting' })
   })
 })
+
+test('a deletion of counted runs fails if a further one has finished since the count', async () => {
+  for (const id of ['a', 'b']) await get('POST /api/runs', `?workflow=order&id=${id}&label=user=ann`, { input: 1 })
+  await world.pass(100)
+  await get('POST /api/run/kill', RUN)
+  const { total, shown } = await get('GET /api/runs/selection', '?label=user=ann&action=delete')
+  await get('POST /api/run/kill', '?workflow=order&id=b')
+  expect((await ask(`POST /api/runs/delete?label=user=ann&until=${shown}&most=${total}`)).status).toBe(409)
+  expect([total, (await get('GET /api/runs', '?label=user=ann')).items.length]).toEqual([1, 2])
+})

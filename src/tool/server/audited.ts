@@ -1,0 +1,84 @@
+/** Describes each change and each refused one for the audit. An entry has names, keys and ids, but no values. */
+
+import { defined } from '../../base/argument.ts'
+import { isTroupeError } from '../../base/error.ts'
+import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
+import { isGranted, type Need } from './access/grant.ts'
+import type { Identity } from './access/token.ts'
+import type { Asked, Route } from './route/route.ts'
+import type { AuditItem } from './schema/answer/cluster.ts'
+import type { Services } from './service/services.ts'
+
+/** The parameters that narrow an action on many things, or name its target. */
+const SELECTING = ['what', 'filter', 'reason', 'error', 'cause', 'state', 'code', 'from', 'until']
+const NAMING = ['group', 'to', 'newId', 'handler', 'module', 'level']
+/** A refused request may have texts of any length. */
+const MOST_CHARACTERS = 2_000
+
+export interface Action {
+  /** The method and the path of the request. */
+  readonly place: string
+  readonly route: Route
+  readonly identity: Identity
+  readonly asked: Asked
+}
+
+type Result = Pick<AuditItem, 'changed' | 'error' | 'id'>
+
+/** Runs an action, which includes the check of its rights, and adds its outcome to the audit. */
+export async function audited(services: Services, action: Action, act: () => Promise<unknown>): Promise<unknown> {
+  try {
+    const value = await act()
+    const { changed, id, task } = value as Result & { readonly task?: string }
+    const rest = task === undefined ? undefined : services.tasks.restOf(task)
+    await note(services, action, defined({ changed, id }))
+    // A second entry has the rest of a long action.
+    void rest?.then((result) => note(services, action, result))
+    return value
+  } catch (error) {
+    await note(services, action, { error: isTroupeError(error) ? error.code : 'INTERNAL' })
+    throw error
+  }
+}
+
+/** Adds an entry for each dataset that an operator changes. The changes of programs are only counted. */
+function note({ audit, nodes, clock }: Services, action: Action, result: Result): Promise<unknown> | undefined {
+  const { place, route, identity, asked } = action
+  const { namespace } = identity
+  const inQuery = { ...route.access, name: asked.request.query.get(route.access.name ?? '') ?? '', keys: asked.keys }
+  const changes = asked.needs?.filter(({ right }) => right !== 'read') ?? [inQuery]
+  const added: Promise<void>[] = []
+  for (const [first, ...others] of Map.groupBy(changes, ({ kind, name }) => `${kind} ${name}`).values()) {
+    if (first === undefined) continue
+    const name = cut(`${namespace && namespace + NAMESPACE_MARK}${first.name}`)
+    const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, name, ...result }
+    if (isOperator(action, first, result))
+      added.push(audit.add({ ...entry, ...touched(action, [first, ...others], result) }))
+    else audit.count(entry)
+  }
+  return added.length === 0 ? undefined : Promise.all(added)
+}
+
+/** An operator uses a browser, or administers the dataset. A refusal also counts if it administers another one. */
+function isOperator({ identity: { grants, isPerson }, asked }: Action, need: Need, { error }: Result): boolean {
+  if (isPerson === true || (asked.request.header('origin') ?? asked.request.header('sec-fetch-site'))) return true
+  if (error === 'FORBIDDEN') return grants.some(({ right }) => right === 'admin')
+  return isGranted(grants, { ...need, right: 'admin' })
+}
+
+function touched({ route, place, asked }: Action, needs: readonly Need[], result: Result): Partial<AuditItem> {
+  const { query } = asked.request
+  const keys = new Set([...query.getAll('key'), ...needs.flatMap((need) => need.keys ?? [])])
+  const pairs = [...SELECTING, ...NAMING].flatMap((name) => query.getAll(name).map((text) => `${name}=${text}`))
+  const texts = {
+    key: [...keys].filter((key) => typeof key === 'string' && key !== '').join(', '),
+    [route.access.kind === 'workflow' ? 'run' : 'id']: query.get('id') ?? result.id,
+    labels: place.startsWith('POST /api/runs/') && query.getAll('label').join(', '),
+    selection: pairs.join(', '),
+  }
+  return Object.fromEntries(Object.entries(texts).flatMap(([name, text]) => (text ? [[name, cut(text)]] : [])))
+}
+
+function cut(text: string): string {
+  return (text.length > MOST_CHARACTERS ? `${text.slice(0, MOST_CHARACTERS)}…` : text).toWellFormed()
+}
