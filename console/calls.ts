@@ -1,6 +1,6 @@
 /** Turns the events of a run into the rows of its timeline: one for each call of the code, with all its attempts. */
 
-import type { RunAnswer, RunEventItem } from '../src/tool/server/schema/answer/workflows.ts'
+import type { OpenCallItem, RunAnswer, RunEventItem } from '../src/tool/server/schema/answer/workflows.ts'
 
 export interface Call {
   readonly key: string
@@ -13,6 +13,8 @@ export interface Call {
   readonly start: number
   /** Undefined while the call is open. */
   end: number | undefined
+  /** When an open call ends at the latest, or is tried again. */
+  readonly until?: number | undefined
   outcome:
     | 'done'
     | 'failed'
@@ -20,6 +22,7 @@ export interface Call {
     | 'won'
     | 'timed out'
     | 'received'
+    | 'unread'
     | 'retrying'
     | 'waiting'
     | 'running'
@@ -93,6 +96,57 @@ export function waitsOf({ state, waitsFor }: RunAnswer, calls: readonly Call[], 
     if (calls.some((call) => call.key === key)) return []
     return [{ ...open, key, kind: kind as Call['kind'], name, count: Number(count), outcome: 'waiting' }]
   })
+}
+
+/** Adds what only the present state of a run tells: its open calls, and the signals that its code has not read. */
+export function withPresent(
+  recorded: readonly Call[],
+  run: RunAnswer,
+  open: readonly OpenCallItem[],
+  now: number,
+): Call[] {
+  const items = new Map(open.map((item) => [`${item.kind} ${item.count} ${item.name}`, item]))
+  const known = new Set(recorded.map(({ key }) => key))
+  const begun = [...items].filter(([key]) => run.state === 'running' && !known.has(key))
+  const added = begun.map(
+    ([key, item]): Call => ({ ...item, key, events: [], start: now, end: undefined, outcome: 'waiting' }),
+  )
+  return [...recorded, ...(run.state === 'running' && items.size > 0 ? added : waitsOf(run, recorded, now))].map(
+    (call) => {
+      const item = call.end === undefined ? items.get(call.key) : undefined
+      return item === undefined
+        ? call
+        : { ...call, until: item.until, outcome: item.isExecuting ? 'running' : call.outcome }
+    },
+  )
+}
+
+/** The run counts its unread signals by name. They are the latest ones that no wait has taken. */
+export function withUnread(calls: readonly Call[], { unread }: RunAnswer): Call[] {
+  const left = new Map(Object.entries(unread))
+  const marked = calls.toReversed().map((call): Call => {
+    const [{ type, name = '', count } = {} as Partial<RunEventItem>] = call.events
+    const times = type === 'signal' && count === undefined ? (left.get(name) ?? 0) : 0
+    if (times === 0) return call
+    left.set(name, times - 1)
+    return { ...call, outcome: 'unread' }
+  })
+  return marked.reverse()
+}
+
+/** A history keeps only some attempts of a step, but each has its number. */
+export function failuresOf(events: readonly RunEventItem[]): number {
+  const counts = new Map<string, number>()
+  for (const { kind, count, name, attempt = 1, index } of events.filter(isFailure)) {
+    const key = kind === undefined ? `${index}` : `${kind} ${count} ${name}`
+    counts.set(key, Math.max(attempt, counts.get(key) ?? 0))
+  }
+  for (const { type, kind, count, name, attempt = 1 } of events) {
+    const key = `${kind} ${count} ${name}`
+    if ((type === 'done' || type === 'cancelled') && counts.has(key))
+      counts.set(key, Math.max(attempt - 1, counts.get(key) ?? 0))
+  }
+  return [...counts.values()].reduce((sum, each) => sum + each, 0)
 }
 
 /** A history does not say when the code asked for a signal. So the wait is the idle time before the signal came. */

@@ -12,30 +12,37 @@ export interface History {
   readonly total?: number
   /** The reason why there are no newer events. */
   readonly error?: ApiError
-  /** The newest event of the run at the time when the last page was asked for; undefined while pages are missing. */
+  /** The newest events of the run at the time when the last page was asked for; undefined while pages are missing. */
   readonly stamp?: string | undefined
 }
 
 const PAGE_EVENTS = 10_000
+/** Steps that fail side by side replace their latest attempts, which are the last events. */
+const STAMP_EVENTS = 10
 const RETRY_MS = 2_000
 
 export function useHistory({ workflow, id }: Pick<RunItem, 'workflow' | 'id'>): History {
   const [history, setHistory] = useState<History>({ events: [] })
   const { events } = history
   const isWhole = events.at(-1)?.type === 'end'
-  const newest = `run/history?${queryText({ workflow, id, order: 'desc', limit: 1 })}`
+  const newest = `run/history?${queryText({ workflow, id, order: 'desc', limit: STAMP_EVENTS })}`
   const stamp = JSON.stringify(useLive<HistoryAnswer>(isWhole ? undefined : newest).answer ?? null)
   const isBehind = !isWhole && history.stamp !== stamp
   useEffect(() => {
     if (!isBehind) return
     const stop = new AbortController()
     let timer: ReturnType<typeof setTimeout> | undefined
-    // Read the last known event again. If it differs, the run has begun a fresh history.
-    const query = { workflow, id, offset: Math.max(0, events.length - 1), limit: PAGE_EVENTS }
+    // Read on from the last event that no later attempt replaces. If it differs, the run has begun a fresh history.
+    const offset = Math.max(
+      0,
+      events.findLastIndex(({ type }) => type !== 'retry'),
+    )
+    const from = history.stamp === undefined && events.length - offset >= PAGE_EVENTS ? events.length - 1 : offset
+    const query = { workflow, id, offset: from, limit: PAGE_EVENTS }
     call<HistoryAnswer>('GET', 'run/history', query, { signal: stop.signal }).then(
       ({ items, total, next }) => {
-        const isSame = events.length === 0 || JSON.stringify(items[0]) === JSON.stringify(events.at(-1))
-        const all = isSame ? [...events.slice(0, -1), ...items] : []
+        const isSame = from === 0 || JSON.stringify(items[0]) === JSON.stringify(events[from])
+        const all = isSame ? [...events.slice(0, from), ...items] : []
         setHistory({ events: all, total, stamp: isSame && next === undefined ? stamp : undefined })
       },
       (error: ApiError) => {

@@ -7,7 +7,7 @@ import { useLive } from '../api/live.ts'
 import { bytes, count } from '../number.ts'
 import { Missing } from '../part/failure.tsx'
 import { Figures } from '../part/figures.tsx'
-import { MessageLink } from '../part/message-state.tsx'
+import { MessageLink, RetryButton } from '../part/message-state.tsx'
 import { offsetOf, Paged, pageOf } from '../part/paged.tsx'
 import { type Column, Table } from '../part/table.tsx'
 import { Count, State, Time } from '../part/text.tsx'
@@ -38,7 +38,11 @@ function Entity({ answer }: { readonly answer: EntityAnswer }): VNode {
     <>
       <Figures
         figures={[
-          ['Timers', count(timerCount), timers.some(({ hasFailed }) => hasFailed) ? 'bad' : undefined],
+          [
+            'Timers',
+            count(timerCount),
+            timers.some(({ hasFailed, failure }) => hasFailed || failure) ? 'bad' : undefined,
+          ],
           ['Size of the state', bytes(stateBytes)],
           ['Version', `${version}`],
         ]}
@@ -68,7 +72,14 @@ function Entity({ answer }: { readonly answer: EntityAnswer }): VNode {
 
 function columnsOf(queue: string): readonly Column<TimerItem>[] {
   return [
-    { title: 'Timer', cell: ({ name }) => <span class="name">{name}</span> },
+    {
+      title: 'Timer',
+      cell: ({ name, failure }) => (
+        <>
+          <span class="name">{name}</span> {failure && <State tone="bad">failed</State>}
+        </>
+      ),
+    },
     {
       title: 'Next',
       width: 170,
@@ -83,6 +94,7 @@ function columnsOf(queue: string): readonly Column<TimerItem>[] {
     },
     {
       title: 'Rule',
+      isMinor: true,
       cell: ({ cron }) =>
         cron === undefined ? (
           'once'
@@ -92,12 +104,33 @@ function columnsOf(queue: string): readonly Column<TimerItem>[] {
           </>
         ),
     },
-    { title: 'Handler', cell: ({ handler }) => <span class="code">{handler}</span> },
+    { title: 'Handler', isMinor: true, cell: ({ handler }) => <span class="code">{handler}</span> },
     {
       title: 'Arguments',
+      isMinor: true,
       cell: ({ input }) => <ValueLine value={JSON.stringify(input) === '[]' ? undefined : input} />,
     },
-    { title: 'Failures', isNumber: true, width: 84, cell: ({ attempts = 0 }) => <Count value={attempts} tone="bad" /> },
-    { title: 'Message', width: 154, cell: ({ message }) => message && <MessageLink queue={queue} id={message} /> },
+    {
+      title: 'Failures',
+      isNumber: true,
+      width: 84,
+      cell: ({ attempts = 0, failure }) => <Count value={attempts + (failure?.attempts ?? 0)} tone="bad" />,
+    },
+    {
+      title: 'Message',
+      isMinor: true,
+      width: 154,
+      cell: ({ failure, message = failure?.message }) =>
+        message && <MessageLink queue={queue} id={failure?.message ?? message} />,
+    },
+    {
+      title: 'Action',
+      head: <span class="unseen">Action</span>,
+      width: 64,
+      cell: ({ hasFailed, message, failure }) => {
+        const letter = hasFailed ? message : failure?.message
+        return <RetryButton queue={queue} id={letter ?? ''} isHidden={letter === undefined} />
+      },
+    },
   ]
 }

@@ -1,4 +1,4 @@
-/** Locks, semaphores and elections: who holds them, and how many wait. */
+/** Locks, semaphores and elections: who holds them, and who waits. */
 
 import type { VNode } from 'preact'
 import type { LockItem } from '../../src/tool/server/schema/answer/locks.ts'
@@ -27,30 +27,38 @@ const COLUMNS: readonly Column<LockItem>[] = [
   { title: 'Name', sort: 'lock', cell: ({ lock }) => <span class="name">{lock}</span> },
   {
     title: 'State',
-    width: 110,
+    width: 90,
+    isMinor: true,
     cell: ({ holders }) => (holders.length > 0 ? <State tone="good">held</State> : <State tone="warning">free</State>),
   },
-  { title: 'Held by', cell: ({ holders }) => <Holders holders={holders} /> },
+  { title: 'Held by', cell: ({ holders }) => <Callers callers={holders} total={holders.length} /> },
   {
     title: 'Fencing token',
     width: 160,
+    isMinor: true,
     cell: ({ holders }) => <span class="code">{holders.map(({ token }) => token).join(', ')}</span>,
   },
   { title: 'Waiting', sort: 'waiting', isNumber: true, width: 100, cell: ({ waiting }) => <Count value={waiting} /> },
+  {
+    title: 'In line',
+    isMinor: true,
+    cell: ({ waiters, waiting }) =>
+      waiting === 0 ? <span class="none">nobody</span> : <Callers callers={waiters} total={waiting} />,
+  },
 ]
 
-/** A holder names itself by the option `value`. Its permits say nothing: a lock takes all, and a semaphore one. */
-function Holders({ holders }: Pick<LockItem, 'holders'>): VNode {
-  const names = holders
+/** A caller names itself by the option `value`. Its permits say nothing: a lock takes all, and a semaphore one. */
+function Callers({ callers, total }: { readonly callers: LockItem['waiters']; readonly total: number }): VNode {
+  const names = callers
     .map(({ value, program }) => shortened(program) ?? (typeof value === 'string' ? value : JSON.stringify(value)))
     .filter((name) => !NO_VALUES.includes(name))
-  const others = holders.length - names.length
+  const others = total - names.length
   return (
     <>
-      <span class="code" title={holders.flatMap(({ program }) => program ?? []).join(', ')}>
+      <span class="code" title={callers.flatMap(({ program }) => program ?? []).join(', ')}>
         {names.join(', ')}
       </span>{' '}
-      {others > 0 && <span class="none">{counted(others, 'unnamed holder')}</span>}
+      {others > 0 && <span class="none">{counted(others, names.length > 0 ? 'other' : 'unnamed caller')}</span>}
     </>
   )
 }

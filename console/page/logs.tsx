@@ -58,7 +58,7 @@ const COLUMNS: readonly Column<LogItem>[] = [
       </span>
     ),
   },
-  { title: 'Module', width: 100, cell: ({ module }) => module },
+  { title: 'Module', isMinor: true, width: 100, cell: ({ module }) => module },
   {
     title: 'Event',
     isProse: true,

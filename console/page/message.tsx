@@ -17,7 +17,7 @@ import { Empty, Fact, Time } from '../part/text.tsx'
 import { Value } from '../part/value.tsx'
 
 /** The headers that the page shows in another form. */
-const SHOWN_ELSEWHERE = ['traceparent', 'troupe-parent', 'troupe-flow']
+const SHOWN_ELSEWHERE = ['traceparent', 'troupe-parent', 'troupe-child', 'troupe-flow']
 const DEATHS: Readonly<Record<string, string>> = {
   attempts: 'all attempts have failed',
   rejected: 'it was rejected',
@@ -52,7 +52,7 @@ export function MessagePage(): VNode {
         <Empty>The queue does not have this message. It is done, or was removed.</Empty>
       )}
       {present !== undefined && <Message queue={queue} message={present} />}
-      {finished !== undefined && <Finished entry={finished} />}
+      {finished !== undefined && <Finished queue={queue} entry={finished} />}
       {!isGone && hasEnded && finished === undefined && <ValuePart title="Result" value={answer?.result} />}
     </>
   )
@@ -102,7 +102,7 @@ function Message({ queue, message }: MessageProps): VNode {
   )
 }
 
-function Finished({ entry }: { readonly entry: FinishedItem }): VNode {
+function Finished({ queue, entry }: { readonly queue: string; readonly entry: FinishedItem }): VNode {
   const { key, sentAt, finishedAt, death, attempts, consumer, headers, isTruncated } = entry
   const took = tookOf(entry)
   return (
@@ -123,6 +123,7 @@ function Finished({ entry }: { readonly entry: FinishedItem }): VNode {
         <TraceFact headers={headers} />
       </dl>
       {isTruncated && <Empty>The history keeps no payload and no result above 64 KiB.</Empty>}
+      {headers?.['troupe-flow'] !== undefined && <Flow queue={queue} id={entry.id} />}
       <Contents content={entry} />
     </>
   )

@@ -70,12 +70,25 @@ export function queueColumns(isSorted: boolean): readonly Column<QueueItem>[] {
     { title: 'Waiting', ...sort('waiting'), ...number, cell: ({ waiting }) => <Count value={waiting} /> },
     {
       title: 'Oldest waits',
+      isMinor: true,
       ...sort('oldestWaitingMs'),
       ...number,
       cell: (item) => (isUntold(item, 'oldestWaitingMs') ? UNTOLD : <Span ms={item.oldestWaitingMs} />),
     },
-    { title: 'Delayed', ...sort('delayed'), ...number, cell: ({ delayed }) => <Count value={delayed} /> },
-    { title: 'With workers', ...sort('leased'), ...number, cell: ({ leased }) => <Count value={leased} /> },
+    {
+      title: 'Delayed',
+      isMinor: true,
+      ...sort('delayed'),
+      ...number,
+      cell: ({ delayed }) => <Count value={delayed} />,
+    },
+    {
+      title: 'With workers',
+      isMinor: true,
+      ...sort('leased'),
+      ...number,
+      cell: ({ leased }) => <Count value={leased} />,
+    },
     {
       title: 'Dead letters',
       ...sort('dead'),
@@ -91,6 +104,7 @@ export function queueColumns(isSorted: boolean): readonly Column<QueueItem>[] {
     },
     {
       title: 'Workers',
+      isMinor: true,
       ...sort('consumers'),
       ...number,
       cell: (item) => (isUntold(item, 'consumers') ? UNTOLD : <Count value={item.consumers} />),

@@ -2,11 +2,16 @@
 
 import type { VNode } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import type { RunAnswer, RunEventItem } from '../../src/tool/server/schema/answer/workflows.ts'
+import type {
+  OpenCallItem,
+  OpenCallsAnswer,
+  RunAnswer,
+  RunEventItem,
+} from '../../src/tool/server/schema/answer/workflows.ts'
 import { address, changeQuery, linkTo, queryText } from '../address.ts'
 import { useHistory } from '../api/history.ts'
 import { freshAt, useLive } from '../api/live.ts'
-import { isFailure } from '../calls.ts'
+import { failuresOf } from '../calls.ts'
 import { count } from '../number.ts'
 import { announce } from '../part/announce.tsx'
 import { EventContent } from '../part/event-content.tsx'
@@ -20,6 +25,8 @@ import { Value } from '../part/value.tsx'
 import { duration } from '../time.ts'
 
 const SHOWN_CHILDREN = 5
+const SHOWN_CALLS = 10
+const NO_CALLS: readonly OpenCallItem[] = []
 const ADVICE: Partial<Record<RunState, string>> = {
   queued: 'The run waits for a program that executes its workflow, or for a place within its limit.',
   paused: 'The code has a bug, or does not fit the history. The run goes on when mended code takes it over.',
@@ -28,7 +35,7 @@ const ADVICE: Partial<Record<RunState, string>> = {
 
 export function RunPage(): VNode {
   const { workflow = '', id = '' } = Object.fromEntries(address.value.query)
-  const { answer: run, error } = useLive<RunAnswer>(`run?${queryText({ workflow, id, payloads: true })}`)
+  const { answer: run, error } = useLive<RunAnswer>(`run?${queryText({ workflow, id, payloads: true, brief: true })}`)
   const [isCancelled, setIsCancelled] = useState(false)
   useAnnouncement(run?.state)
   return (
@@ -63,12 +70,16 @@ function useAnnouncement(state: RunState | undefined): void {
 }
 
 function Run({ run, onCancelled }: { readonly run: RunAnswer; readonly onCancelled: (is: boolean) => void }): VNode {
-  const { state, error, startedAt, changedAt, steps, version } = run
+  const { workflow, id, state, error, startedAt, changedAt, steps, version } = run
   const history = useHistory(run)
   const { events, total } = history
+  const isActive = state === 'running' || state === 'waiting'
+  const open =
+    useLive<OpenCallsAnswer>(isActive ? `run/calls?${queryText({ workflow, id })}` : undefined).answer?.items ??
+    NO_CALLS
   const isPartial = total === undefined || events.length < total
   useEffect(() => onCancelled(events.some(({ type }) => type === 'cancel')), [events])
-  const failures = useMemo(() => events.filter(isFailure).length, [events])
+  const failures = useMemo(() => failuresOf(events), [events])
   return (
     <>
       {error !== undefined && (
@@ -86,14 +97,14 @@ function Run({ run, onCancelled }: { readonly run: RunAnswer; readonly onCancell
         ]}
       />
       <div class="pair">
-        <Facts run={run} events={events} />
+        <Facts run={run} events={events} open={open} />
         <Contents run={run} events={events} />
       </div>
       {history.error !== undefined && <Failed error={history.error} />}
       {isPartial && (
         <Empty>Loading events…{total !== undefined && ` ${count(events.length)} of ${count(total)}`}</Empty>
       )}
-      {total !== undefined && <Timeline run={run} events={events} isPartial={isPartial} />}
+      {total !== undefined && <Timeline run={run} events={events} open={open} isPartial={isPartial} />}
     </>
   )
 }
@@ -103,8 +114,10 @@ interface PartProps {
   readonly events: readonly RunEventItem[]
 }
 
-function Facts({ run, events }: PartProps): VNode {
-  const { state, startedAt, changedAt, waitsFor, parent, traceId } = run
+type OpenProps = { readonly open: readonly OpenCallItem[] }
+
+function Facts({ run, events, open }: PartProps & OpenProps): VNode {
+  const { state, startedAt, changedAt, parent, traceId } = run
   const children = useMemo(() => events.flatMap(({ child }) => child ?? []), [events])
   return (
     <dl class="facts run">
@@ -114,7 +127,7 @@ function Facts({ run, events }: PartProps): VNode {
       <Fact name={hasEnded(state) ? 'Ended' : 'Changed'}>
         <Time at={changedAt} />
       </Fact>
-      {waitsFor.length > 0 && <Fact name="Waits for">{waitsFor.join(', ')}</Fact>}
+      <OpenCalls run={run} open={open} />
       <Unread run={run} />
       <Labels run={run} />
       {parent !== undefined && (
@@ -144,6 +157,38 @@ function Facts({ run, events }: PartProps): VNode {
         </Fact>
       )}
     </dl>
+  )
+}
+
+function OpenCalls({ run: { state, waitsFor }, open }: Pick<PartProps, 'run'> & OpenProps): VNode {
+  const titleOf = ({ kind, name, count }: OpenCallItem): string =>
+    `${kind}${name && ` '${name}'`}${count > 1 ? ` #${count}` : ''}`
+  const executing = state === 'running' ? open.filter(({ isExecuting }) => isExecuting).map(titleOf) : []
+  const waits = state === 'running' ? open.filter(({ isExecuting }) => !isExecuting).map(titleOf) : waitsFor
+  const more = executing.length > SHOWN_CALLS && ', …'
+  return (
+    <>
+      {executing.length > 0 && (
+        <Fact name="Executes">
+          {executing.slice(0, SHOWN_CALLS).join(', ')}
+          {more}
+        </Fact>
+      )}
+      {waits.length > 0 && (
+        <Fact name="Waits for">
+          {waits.slice(0, SHOWN_CALLS).map((title) => {
+            const { kind, until } = open.find((item) => titleOf(item) === title) ?? {}
+            return (
+              <p key={title}>
+                {title}
+                {until !== undefined && (kind === 'step' || kind === 'undo' ? ', next attempt at ' : ', until ')}
+                {until !== undefined && <Time at={until} />}
+              </p>
+            )
+          })}
+        </Fact>
+      )}
+    </>
   )
 }
 

@@ -104,9 +104,9 @@ function deleting(topic: string, group: string): Action {
 const PARTITION_COLUMNS: readonly Column<PartitionItem>[] = [
   { title: 'Partition', width: 110, cell: ({ partition }) => partition },
   { title: 'Records', isNumber: true, width: 130, cell: ({ records }) => <Count value={records} /> },
-  { title: 'Size', isNumber: true, width: 110, cell: (item) => bytes(item.bytes) },
-  { title: 'First offset', isNumber: true, width: 130, cell: ({ first }) => count(first) },
-  { title: 'End', isNumber: true, width: 130, cell: ({ end }) => count(end) },
+  { title: 'Size', isMinor: true, isNumber: true, width: 110, cell: (item) => bytes(item.bytes) },
+  { title: 'First offset', isMinor: true, isNumber: true, width: 130, cell: ({ first }) => count(first) },
+  { title: 'End', isMinor: true, isNumber: true, width: 130, cell: ({ end }) => count(end) },
   {
     title: 'Newest record',
     cell: ({ newest }) => (newest === undefined ? <span class="none">–</span> : <Time at={newest} />),
@@ -117,9 +117,10 @@ const PROGRESS_COLUMNS: readonly Column<GroupPartition>[] = [
   { title: 'Partition', width: 110, cell: ({ partition }) => partition },
   {
     title: 'Member',
+    isMinor: true,
     cell: ({ member }) => (member === undefined ? <span class="none">none</span> : <span class="code">{member}</span>),
   },
-  { title: 'Read up to', isNumber: true, width: 130, cell: ({ committed }) => count(committed) },
+  { title: 'Read up to', isMinor: true, isNumber: true, width: 130, cell: ({ committed }) => count(committed) },
   { title: 'Behind', isNumber: true, width: 120, cell: ({ lagRecords }) => <Count value={lagRecords} /> },
   { title: 'Behind for', isNumber: true, width: 120, cell: ({ lagMs }) => <Span ms={lagMs} /> },
 ]

@@ -30,10 +30,24 @@ export const TOPIC_COLUMNS: readonly Column<TopicItem>[] = [
       </NameLink>
     ),
   },
-  { title: 'Partitions', sort: 'partitions', isNumber: true, width: 110, cell: ({ partitions }) => partitions },
+  {
+    title: 'Partitions',
+    isMinor: true,
+    sort: 'partitions',
+    isNumber: true,
+    width: 110,
+    cell: ({ partitions }) => partitions,
+  },
   { title: 'Records', sort: 'records', isNumber: true, width: 120, cell: ({ records }) => <Count value={records} /> },
-  { title: 'Size', sort: 'bytes', isNumber: true, width: 110, cell: (item) => bytes(item.bytes) },
-  { title: 'Groups', sort: 'groups', isNumber: true, width: 92, cell: ({ groups }) => <Count value={groups} /> },
+  { title: 'Size', isMinor: true, sort: 'bytes', isNumber: true, width: 110, cell: (item) => bytes(item.bytes) },
+  {
+    title: 'Groups',
+    isMinor: true,
+    sort: 'groups',
+    isNumber: true,
+    width: 92,
+    cell: ({ groups }) => <Count value={groups} />,
+  },
   {
     title: 'Most behind',
     sort: 'lagRecords',

@@ -10,7 +10,7 @@ import { type Asked, matching, optional } from './field.tsx'
 
 /** The headers that tie a message to its own trace, sender or flow, and those that stand for its options. */
 const NOT_COPIED =
-  /^(traceparent|tracestate|troupe-(cause|steps|request|outbox|parent|flow|cold|origin|retry|max-attempts))$/
+  /^(traceparent|tracestate|troupe-(cause|steps|request|outbox|parent|child|flow|cold|origin|retry|max-attempts))$/
 /** How long a repeat after a lost answer is recognised. */
 const WINDOW = '1d'
 
@@ -23,7 +23,7 @@ export function AddButton({ queue, like }: { readonly queue: string; readonly li
   const action: Action = {
     label: like === undefined ? 'Add a message' : 'Add a copy',
     question: 'Add this message to the queue?',
-    facts: { Queue: queue, ...('troupe-parent' in headers && { Flow: 'The copy is no child of the flow.' }) },
+    facts: { Queue: queue, ...(like?.flowRole === 'child' && { Flow: 'The copy is no child of the flow.' }) },
     path: 'messages',
     right: 'write',
     query: { queue },

@@ -19,6 +19,7 @@ const TONES: Partial<Record<Call['outcome'], Tone>> = {
   failed: 'bad',
   'timed out': 'bad',
   retrying: 'warning',
+  unread: 'warning',
   waiting: 'good',
   running: 'good',
 }
@@ -77,6 +78,11 @@ export function CallDetails({ run, call, mayFork }: DetailsProps): VNode {
         {events.length > 0 && (
           <Fact name="Began">
             <Time at={start} />
+          </Fact>
+        )}
+        {call.until !== undefined && (
+          <Fact name={kind === 'step' || kind === 'undo' ? 'Next attempt' : 'Ends'}>
+            <Time at={call.until} />
           </Fact>
         )}
         {losers.length > 0 && <Fact name="Losers">{losers.join(', ')}</Fact>}

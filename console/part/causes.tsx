@@ -33,7 +33,7 @@ export function Causes({ answer, limit, showMore, chosen, choose }: CausesProps)
           aria-pressed={item.cause === chosen}
           onClick={() => choose(item.cause === chosen ? undefined : item.cause)}
         >
-          {causeText(item)}
+          {causeText(item, items)}
         </button>
       ),
     },
@@ -64,8 +64,11 @@ export function Causes({ answer, limit, showMore, chosen, choose }: CausesProps)
   )
 }
 
-export function causeText({ errorKind = 'No error', message }: CauseItem): string {
-  return message === undefined ? errorKind : `${errorKind}: ${message}`
+/** Without their messages, causes of the same kind are told apart by the beginning of their hash. */
+export function causeText({ cause, errorKind, message }: CauseItem, all: readonly CauseItem[]): string {
+  if (message !== undefined) return `${errorKind}: ${message}`
+  const isShared = all.some((other) => other.cause !== cause && other.errorKind === errorKind)
+  return `${errorKind ?? 'No error'}${isShared ? ` #${cause.slice(0, 4)}` : ''}`
 }
 
 const DEATH_COLUMNS: readonly Column<CauseItem>[] = [

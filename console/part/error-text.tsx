@@ -36,6 +36,6 @@ export function ErrorLine({ errorKind, error }: Pick<MessageItem, 'errorKind'> &
   )
 }
 
-export function codesOf({ code, status }: FailureRecord): string {
-  return [...new Set([code ?? [], status ?? []].flat().map(String))].join(' ')
+export function codesOf({ code, causeCode, status }: FailureRecord): string {
+  return [...new Set([code ?? [], causeCode ?? [], status ?? []].flat().map(String))].join(' ')
 }

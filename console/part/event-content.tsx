@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { HistoryAnswer, RunEventItem } from '../../src/tool/server/schema/answer/workflows.ts'
+import type { HistoryAnswer, LargeValueAnswer, RunEventItem } from '../../src/tool/server/schema/answer/workflows.ts'
 import { type ApiError, call } from '../api/request.ts'
 import { bytes } from '../number.ts'
 import { ErrorText } from './error-text.tsx'
@@ -13,6 +13,7 @@ import { Value } from './value.tsx'
 
 /** The most characters of a value that the server sends. */
 const VALUE_LIMIT = 16 * 2 ** 20
+const PREVIEW_CHARACTERS = 20_000
 
 interface ContentProps {
   readonly run: RunPlace
@@ -48,11 +49,28 @@ function Content({ run: { workflow, id }, event: { index, at }, detached }: Cont
   const [event] = answer.items
   if (event?.at !== at) return <Empty>The run has begun a fresh history.</Empty>
   if (event.error !== undefined) return <ErrorText error={event.error} />
-  if (event.valueBytes !== undefined)
-    return <Empty>The value has {bytes(event.valueBytes)}, and is stored outside the history.</Empty>
+  if (event.valueBytes !== undefined) return <Preview run={{ workflow, id }} event={event} />
   if (event.valueStart !== undefined) return <Empty>The value is too large for JSON. Read it in a program.</Empty>
   const linked = event.type === 'fork' ? workflow : detached
   if (linked !== undefined && typeof event.value === 'string')
     return <RunLink run={{ workflow: linked, id: event.value }} />
   return <Value value={event.value} />
+}
+
+/** The beginning of a value that is stored outside the history. */
+function Preview({ run, event: { type, kind, count, name = '', valueBytes = 0 } }: ContentProps): VNode {
+  const [answer, setAnswer] = useState<LargeValueAnswer>()
+  const [error, setError] = useState<ApiError>()
+  useEffect(() => {
+    const query = { ...run, of: kind === undefined ? type : `${kind} ${count} ${name}`, valueLimit: PREVIEW_CHARACTERS }
+    call<LargeValueAnswer>('GET', 'run/value', query).then(setAnswer, setError)
+  }, [])
+  if (answer === undefined) return <Missing error={error} />
+  if (answer.valueStart === undefined) return <Value value={answer.value} />
+  return (
+    <>
+      <pre class="value">{answer.valueStart}…</pre>
+      <p class="note">This is the beginning of a value of {bytes(valueBytes)}.</p>
+    </>
+  )
 }

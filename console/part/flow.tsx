@@ -13,7 +13,7 @@ import { Count, Empty, NameLink } from './text.tsx'
 import { ValueLine } from './value.tsx'
 
 /** `number` is 0 for the flow, and counts its children from 1. */
-type Row = ChildItem & { readonly number: number }
+type Row = Omit<ChildItem, 'state'> & { readonly state: ChildItem['state'] | 'gone'; readonly number: number }
 
 export function Flow({ queue, id }: MessagePlace): VNode {
   const { answer, error } = useLive<FlowAnswer>(`flow?${queryText({ queue, id, payloads: true })}`)
@@ -25,7 +25,9 @@ export function Flow({ queue, id }: MessagePlace): VNode {
         <h2>Flow</h2>
         {answer !== undefined && (
           <p class="total">
-            {count(done)} of {counted(children.length, 'child', 'children')} done
+            {answer.isPartial
+              ? `It has ended, so only its dead letters are known: ${count(children.length)}`
+              : `${count(done)} of ${counted(children.length, 'child', 'children')} done`}
           </p>
         )}
       </header>
@@ -36,8 +38,8 @@ export function Flow({ queue, id }: MessagePlace): VNode {
       ) : (
         <Table<Row>
           caption="The flow and its children"
-          columns={columnsOf({ queue, id }, children.length)}
-          items={[answer, ...children].map((row, number) => ({ ...row, number }))}
+          columns={columnsOf({ queue, id }, children.at(-1)?.number ?? children.length)}
+          items={[answer, ...children].map((row, number) => ({ number, ...row }))}
           keyOf={({ number }) => `${number}`}
         />
       )}
@@ -70,9 +72,10 @@ function columnsOf(present: MessagePlace, last: number): readonly Column<Row>[] 
         return queue === present.queue && id === present.id ? 'this one' : <MessageLink queue={queue} id={id} />
       },
     },
-    { title: 'Key', width: 140, cell: ({ key }) => <Key>{key}</Key> },
+    { title: 'Key', isMinor: true, width: 140, cell: ({ key }) => <Key>{key}</Key> },
     {
       title: 'Failures',
+      isMinor: true,
       isNumber: true,
       width: 84,
       cell: ({ attempts }) => attempts !== undefined && <Count value={attempts} />,

@@ -28,9 +28,12 @@ export function History({ queue }: { readonly queue: string }): VNode {
   const { answer, error, isFormer } = useLive<FinishedAnswer>(get)
   if (error?.code === 'NOT_FOUND') {
     return (
-      <Empty>
-        This queue keeps no finished messages. To keep them, define it with <code>history: true</code>.
-      </Empty>
+      <>
+        {key && <Filter name="key" label="Key is" />}
+        <Empty>
+          This queue keeps no finished messages. To keep them, define it with <code>history: true</code>.
+        </Empty>
+      </>
     )
   }
   return (

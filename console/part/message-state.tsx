@@ -20,13 +20,14 @@ export const showsPayloads = signal(false)
 
 onSignOut(() => (showsPayloads.value = false))
 
-const STATES: Readonly<Record<ChildItem['state'], readonly [tone: Tone, text: string]>> = {
+const STATES: Readonly<Record<ChildItem['state'] | 'gone', readonly [tone: Tone, text: string]>> = {
   waiting: ['quiet', 'waiting'],
   delayed: ['quiet', 'delayed'],
   leased: ['good', 'with a worker'],
   dead: ['bad', 'dead letter'],
   done: ['good', 'done'],
   removed: ['warning', 'removed'],
+  gone: ['quiet', 'ended'],
   unknown: ['quiet', 'not finished'],
 }
 
@@ -38,7 +39,7 @@ export const REASONS: Readonly<Record<string, string>> = {
   validation: 'Not valid',
 }
 
-export function MessageState({ state }: Pick<ChildItem, 'state'>): VNode {
+export function MessageState({ state }: { readonly state: keyof typeof STATES }): VNode {
   const [tone, text] = STATES[state]
   return <State tone={tone}>{text}</State>
 }

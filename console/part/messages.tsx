@@ -96,7 +96,7 @@ export function Messages({ queue, counts: whole }: MessagesProps): VNode {
         {state === 'dead' && answer !== undefined && !isFormer && (
           <DeadLetterActions
             selection={{ ...filters, cause }}
-            causeName={chosen && causeText(chosen)}
+            causeName={chosen && causeText(chosen, causes?.items ?? [])}
             answer={answer}
           />
         )}

@@ -21,10 +21,16 @@ const COLUMNS: readonly Column<ScheduleItem>[] = [
       </span>
     ),
   },
-  { title: 'Rule', width: 170, cell: (item) => <Rule {...item} /> },
-  { title: 'Next', width: 220, cell: (item) => <Next {...item} /> },
-  { title: 'Missed', isNumber: true, width: 60, cell: (item) => <Count value={item.missedCount} tone="warning" /> },
-  { title: 'Skipped', isNumber: true, width: 64, cell: (item) => <Count value={item.skippedCount} /> },
+  { title: 'Rule', isMinor: true, width: 170, cell: (item) => <Rule {...item} /> },
+  { title: 'Next', isMinor: true, width: 220, cell: (item) => <Next {...item} /> },
+  {
+    title: 'Missed',
+    isMinor: true,
+    isNumber: true,
+    width: 60,
+    cell: (item) => <Count value={item.missedCount} tone="warning" />,
+  },
+  { title: 'Skipped', isMinor: true, isNumber: true, width: 64, cell: (item) => <Count value={item.skippedCount} /> },
   {
     title: 'Action',
     head: <span class="unseen">Action</span>,

@@ -2,10 +2,10 @@
 
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
-import type { RunAnswer, RunEventItem } from '../../src/tool/server/schema/answer/workflows.ts'
+import type { OpenCallItem, RunAnswer, RunEventItem } from '../../src/tool/server/schema/answer/workflows.ts'
 import { address, changeQuery, linkTo } from '../address.ts'
 import { freshAt } from '../api/live.ts'
-import { type Call, callsOf, isFailure, mayFork, titleOf, waitsOf } from '../calls.ts'
+import { type Call, callsOf, isFailure, mayFork, titleOf, withPresent, withUnread } from '../calls.ts'
 import { duration } from '../time.ts'
 import { CallDetails, Outcome } from './call-details.tsx'
 import { Choice, Filter } from './filter.tsx'
@@ -43,18 +43,19 @@ interface Axis {
 interface TimelineProps {
   readonly run: RunAnswer
   readonly events: readonly RunEventItem[]
+  readonly open: readonly OpenCallItem[]
   /** Whether later events are still on their way. */
   readonly isPartial: boolean
 }
 
-export function Timeline({ run, events, isPartial }: TimelineProps): VNode {
+export function Timeline({ run, events, open, isPartial }: TimelineProps): VNode {
   const { filter = '', show, order, call, zoom } = Object.fromEntries(address.value.query)
   const latest = events.at(-1)?.at ?? run.startedAt
   const recorded = useMemo(() => callsOf(events, run.startedAt), [events, run.startedAt])
   const hasWaits = !isPartial && events.at(-1)?.type !== 'end'
   const calls = useMemo(
-    () => (hasWaits ? [...recorded, ...waitsOf(run, recorded, latest)] : recorded),
-    [recorded, run, hasWaits],
+    () => withUnread(hasWaits ? withPresent(recorded, run, open, latest) : recorded, run),
+    [recorded, run, open, hasWaits],
   )
   const shown = useMemo(() => {
     const fitting = calls.filter((each) => `${each.kind} ${titleOf(each)}`.includes(filter) && fits(each, show))

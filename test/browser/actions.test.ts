@@ -98,9 +98,9 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       const add = async (outcome: string | RegExp): Promise<void> => {
         await press(page, 'Add a message')
         await page.getByLabel('Value as JSON').fill('"pay"')
-        await page.getByLabel('Delay').fill('5')
+        await page.getByLabel('Delay, if').fill('5')
         await seen(page, 'Enter a time with its unit')
-        await page.getByLabel('Delay').fill('5h')
+        await page.getByLabel('Delay, if').fill('5h')
         await press(page, 'Add a message')
         await seen(page, outcome)
         await page.keyboard.press('Escape')
@@ -233,7 +233,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
         await page.keyboard.press('Enter')
       }
       await enter('Add a key')
-      await page.keyboard.type('b\t2')
+      for (const key of ['b', 'Tab', '2']) await page.keyboard.press(key)
       await enter('Save')
       await enter('b')
       await enter('Edit')
@@ -380,7 +380,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await gone(page, 'Searching…')
       await page.getByLabel('Key is').fill('bob')
       await page.getByText('History', { exact: true }).click()
-      await seen(page, 'No finished message fits.')
+      await seen(page, /No finished message fits|keeps no finished messages/)
       expect(await page.getByLabel('Key is').inputValue()).toBe('bob')
     })
 

@@ -4,6 +4,7 @@ import { defineQueue, defineWorkflow, open } from '../../src/entry/index.ts'
 import { endAll, freePorts, troupe as run } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { browserPath, launchBrowser } from './site.ts'
+import { loseAnswer } from './steps.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
 const TIMEOUT_MS = 180_000
@@ -32,7 +33,7 @@ test.skipIf(browserPath === undefined || Postgres.programs() === undefined)(
     await expect.poll(() => queue.stats(), { timeout: TIMEOUT_MS }).toMatchObject({ dead: 1 })
     await worker.close()
     await queue.sendAll(['to ann', 'to bob'])
-    await troupe.workflow(order).start(undefined, { id: 'order-7' })
+    await troupe.workflow(order).start(undefined, { id: 'order-7', labels: { customer: 'ann' } })
 
     const page = await browser.newPage()
     page.setDefaultTimeout(TIMEOUT_MS)
@@ -79,8 +80,35 @@ test.skipIf(browserPath === undefined || Postgres.programs() === undefined)(
     await follow('Workflows')
     await follow('order-7')
     await seen('charge')
-    await seen('shipped')
+    await seen("signal 'shipped'")
     await hasNoFailure()
+    await loseAnswer(page, 'run/signal')
+    await press('Send a signal')
+    await page.getByLabel('Name of the signal').fill('packed')
+    await press('Send a signal')
+    await seen('It is safe to repeat it.')
+    await press('Send a signal')
+    await press('Close')
+    await page.getByRole('row', { name: 'signal packed unread' }).waitFor()
+    await seen("signal 'packed' (1)")
+    await follow('customer=ann')
+    await press('Kill these runs')
+    await seen('Kill 1 unfinished run with this label?')
+    await page.getByLabel('Type the name to confirm').fill('customer=ann')
+    await press('Kill these runs')
+    await seen('1 run killed.')
+    await press('Close')
+
+    await troupe.schedule(defineQueue('planned'), 'yearly', { every: '365d' }, { value: 1 })
+    await follow('Queues')
+    await follow('planned')
+    for (const name of ['Run now', 'Run now', 'Close']) await press(name)
+    await seen('Waiting 1')
+
+    await troupe.lock('import', { value: 'ann' })
+    void troupe.lock('import', { value: 'bob', timeout: Infinity }).catch(() => undefined)
+    await follow('Locks')
+    await page.getByRole('row', { name: /ann .* 1 bob/ }).waitFor()
 
     await follow('Audit')
     await seen('POST /api/queue/redrive')

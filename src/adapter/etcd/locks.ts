@@ -8,6 +8,7 @@ import { rangeOfKey } from '../../base/key/key-ranges.ts'
 import type { DenialRetry } from '../../call/denial.ts'
 import { endableStream } from '../../call/endable-iterator.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../../contract/contract.ts'
+import { waitersOf } from '../../contract/convention/lock.ts'
 import { otherPermits } from '../../contract/errors.ts'
 import { denialRetry } from '../shared/warning.ts'
 import {
@@ -87,7 +88,10 @@ export class EtcdLocks implements Locks, Elections {
     return this.#client.calls.run(options, async (signal) => {
       const found = keysOf(await this.#client.send(METHODS.range, rangeRequest(below(this.#names.locks)), signal))
       const byName = Map.groupBy(found, ({ key }) => this.#names.lockOf(key))
-      const all = Array.from(byName, ([name, keys]) => lockStatus(name, lockState(this.#names.lock(name), keys)))
+      const all = Array.from(byName, ([name, keys]) => {
+        const state = lockState(this.#names.lock(name), keys)
+        return { ...lockStatus(name, state), ...waitersOf(state.waiters) }
+      })
       return all.filter(({ holders, waiting }) => holders.length > 0 || waiting > 0)
     })
   }

@@ -14,6 +14,8 @@ export interface FailureRecord {
   readonly code?: string
   /** The status code of HTTP or SMTP, such as 503, if the error, its `response` or one of its causes has one. */
   readonly status?: number
+  /** The `code` of the innermost cause that has one, such as the `ENOTFOUND` behind `fetch failed`. */
+  readonly causeCode?: string
   /** The error's stack trace. It is left out if the record would be too large. */
   readonly stack?: string
   /** One line for each cause, outermost first. */
@@ -44,7 +46,6 @@ export function failureRecord(thrown: unknown): FailureRecord {
   if (typeof thrown !== 'object' || thrown === null) {
     return { name: thrown === null ? 'null' : typeof thrown, message: cut(textOf(thrown), MESSAGE_LIMIT) }
   }
-  const code = field(thrown, 'code')
   const stack = field(thrown, 'stack')
   const details = field(thrown, 'details')
   const issues = typeof details === 'object' && details !== null ? field(details, 'issues') : undefined
@@ -52,7 +53,7 @@ export function failureRecord(thrown: unknown): FailureRecord {
   const errors = errorsIn(thrown)
   return {
     ...headOf(thrown),
-    ...(typeof code === 'string' || typeof code === 'number' ? { code: cut(String(code), 64) } : {}),
+    ...defined({ code: codeOf(thrown), causeCode: causes.map(codeOf).findLast(Boolean) }),
     ...defined({ status: [thrown, ...causes].map(statusOf).find(Boolean) }),
     ...(typeof stack === 'string' ? { stack: cut(stack, STACK_LIMIT) } : {}),
     ...(causes.length > 0 ? { causes: causes.map(lineOf) } : {}),
@@ -121,6 +122,11 @@ function causesOf(thrown: object): unknown[] {
     cause = typeof cause === 'object' && cause !== null ? field(cause, 'cause') : undefined
   }
   return causes
+}
+
+function codeOf(thrown: unknown): string | undefined {
+  const code = field(Object(thrown), 'code')
+  return typeof code === 'string' || typeof code === 'number' ? cut(String(code), 64) : undefined
 }
 
 function statusOf(thrown: unknown): number | undefined {

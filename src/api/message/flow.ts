@@ -1,14 +1,22 @@
 /** Checks flows, and gathers their children. A flow is a message that is delivered when its children are done. */
 
 import { badArgument, checkChoice, checkInteger, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
-import { encodeHeaders, FLOW_HEADER, HEADERS_LIMIT_BYTES } from '../../base/binary/headers.ts'
+import { CHILD_HEADER, encodeHeaders, FLOW_HEADER, HEADERS_LIMIT_BYTES } from '../../base/binary/headers.ts'
 import type { Duration } from '../../base/duration.ts'
 import { TroupeError } from '../../base/error.ts'
 import { CHILDREN_LIMIT } from '../../base/limit.ts'
 import type { ValueCodec } from '../../base/value/codec.ts'
 import { checkTotal } from '../../base/value/value-size.ts'
-import type { DeathReason, EndOfChild, Flows, IfDead, OutgoingChild, OutgoingFlow } from '../../contract/contract.ts'
-import { outlineHeader } from '../../contract/convention/flow.ts'
+import type {
+  DeathReason,
+  EndOfChild,
+  Flows,
+  IfDead,
+  OutgoingChild,
+  OutgoingFlow,
+  OutgoingMessage,
+} from '../../contract/contract.ts'
+import { headerOf, outlineHeader } from '../../contract/convention/flow.ts'
 import { checkBound } from '../data/key.ts'
 import { bytesOf } from '../data/schema.ts'
 import { decodeFailure, type FailureRecord } from './failure-record.ts'
@@ -117,14 +125,24 @@ export class ChildList implements FlowChildren {
   }
 }
 
-/** Adds the header by which tools find the children of a flow, if it fits. */
+/** Adds the headers by which tools find the children of a flow, and the flow of a child that may die without it. */
 export function outlined(flow: OutgoingFlow): OutgoingFlow {
-  const { name, message, children } = flow
-  const outline = outlineHeader({ name, queues: children.map(({ queue }) => queue.name) })
-  const headers = { ...message.headers, [FLOW_HEADER]: outline }
-  const room = HEADERS_LIMIT_BYTES - TRACE_BYTES
-  const fits = outline.length <= room && encodeHeaders(headers).length <= room
-  return fits ? { ...flow, message: { ...message, headers } } : flow
+  const { name, queue, message, children } = flow
+  const outline = outlineHeader({ name, queues: children.map((child) => child.queue.name) })
+  const marked = children.map((each, child) => {
+    if (each.ifDead === 'wait' && each.message.ttl === Number.POSITIVE_INFINITY) return each
+    const parent = headerOf({ shard: 0, child, flow: name, queue: queue.name })
+    // The driver adds a header of the same size.
+    return { ...each, message: withHeader(each.message, CHILD_HEADER, parent, 3 * parent.length) }
+  })
+  return { ...flow, message: withHeader(message, FLOW_HEADER, outline, 0), children: marked }
+}
+
+/** Adds a header if it fits. */
+function withHeader(message: OutgoingMessage, name: string, text: string, reserve: number): OutgoingMessage {
+  const headers = { ...message.headers, [name]: text }
+  const room = HEADERS_LIMIT_BYTES - TRACE_BYTES - reserve
+  return text.length <= room && encodeHeaders(headers).length <= room ? { ...message, headers } : message
 }
 
 /** Refuses children whose `ifDead` the driver would ignore. */

@@ -11,6 +11,7 @@ import {
   shown,
 } from '../../base/argument.ts'
 import {
+  CHILD_HEADER,
   COLD_HEADER,
   encodeHeaders,
   FLOW_HEADER,
@@ -60,6 +61,7 @@ const MOST_ATTEMPTS = 2 ** 31 - 1
 /** The headers that only Troupe sets. */
 const ADDED_HEADERS: readonly string[] = [
   PARENT_HEADER,
+  CHILD_HEADER,
   FLOW_HEADER,
   LARGE_HEADER,
   COLD_HEADER,

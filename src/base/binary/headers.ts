@@ -72,6 +72,8 @@ export function hasHeader(bytes: Uint8Array, name: string): boolean {
 
 /** The header by which a child message names its flow. Only the driver reads it. */
 export const PARENT_HEADER = 'troupe-parent'
+/** The header by which a child tells tools its flow. A dead letter loses `PARENT_HEADER` if its flow goes on. */
+export const CHILD_HEADER = 'troupe-child'
 /** The header by which a flow tells tools its name, and the queues of its children. */
 export const FLOW_HEADER = 'troupe-flow'
 /**

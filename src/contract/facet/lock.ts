@@ -55,6 +55,8 @@ export interface LockStatus {
   readonly name: string
   readonly holders: readonly { readonly token: bigint; readonly value: Uint8Array; readonly permits: number }[]
   readonly waiting: number
+  /** The first of the waiting callers, in their order. Only `locks` lists them. */
+  readonly waiters?: readonly { readonly value: Uint8Array }[]
 }
 
 /**

@@ -331,16 +331,12 @@ function stageSpans(span: SpanRecord, stages: StageTimes, newId: () => string): 
   })
 }
 
-/** After the traces of a second have begun, only one of this many calls reads the clock. */
-const CALLS_PER_LOOK = 64
-
 /** Decides which calls outside of any trace begin a trace: a limited number each second. */
 class RootSampler {
   readonly #clock: Clock
   readonly #perSecond: number
   #left: number
   #since: Millis = 0
-  #skipped = 0
 
   /**
    * @param perSecond how many traces may begin in a row, and then in each second. The default shows how a program
@@ -353,7 +349,6 @@ class RootSampler {
   }
 
   take(): boolean {
-    if (this.#left === 0 && ++this.#skipped % CALLS_PER_LOOK !== 0) return false
     const now = this.#clock.now()
     if (now - this.#since >= 1000) {
       this.#since = now

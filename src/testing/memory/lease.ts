@@ -17,6 +17,7 @@ import type {
   Locks,
   Revision,
 } from '../../contract/contract.ts'
+import { waitersOf } from '../../contract/convention/lock.ts'
 import { closed, fenced, otherPermits } from '../../contract/errors.ts'
 import type { MemoryCalls } from './calls.ts'
 import type { MemoryKeyValue } from './key-value.ts'
@@ -126,7 +127,7 @@ export class MemoryLeases implements Locks, Elections, Leases {
       [...this.#locks]
         .filter(([, { holders }]) => holders.size > 0)
         .sort(([a], [b]) => compareKeys(a, b))
-        .map(([name, lock]) => statusOf(name, lock)),
+        .map(([name, lock]) => ({ ...statusOf(name, lock), ...waitersOf(lock.line) })),
     )
   }
 

@@ -5,16 +5,25 @@ import { ENTITY_PREFIX } from '../../api/data/map/catalogue.ts'
 import { placeOf } from '../../api/data/name.ts'
 import type { EntitiesByName, WithEntitiesByName } from '../../api/entity/call/by-name.ts'
 import { defineEntity } from '../../api/entity/definition/define.ts'
-import type { EntityDefinition } from '../../api/entity/definition/entity.ts'
+import type { EntityDefinition, TimerMessage } from '../../api/entity/definition/entity.ts'
 import { timerIdOf } from '../../api/entity/run/run.ts'
 import { partsOf } from '../../api/entity/state/journal.ts'
-import { decodeRecord, type EntityRecord, isPresent, type StoredTimer } from '../../api/entity/state/record.ts'
+import {
+  decodeRecord,
+  type EntityRecord,
+  failedName,
+  firingName,
+  isOwnTimer,
+  isPresent,
+  type StoredTimer,
+} from '../../api/entity/state/record.ts'
 import { handlerFailure } from '../../api/message/failure-record.ts'
+import type { InspectedQueueMessage } from '../../api/message/queue/inspected-message.ts'
 import { storageOf } from '../../api/runtime/open-troupe.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { defined } from '../../base/argument.ts'
 import { unlessMalformed } from '../../base/binary/bytes.ts'
-import { isTroupeError } from '../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { CallOptions, Revision, StoredValue } from '../../contract/contract.ts'
 import { ignoreUnsupported, notFound, queueNamed } from './dataset.ts'
@@ -49,6 +58,8 @@ export interface FoundTimer extends Pick<StoredTimer, 'handler' | 'cron'> {
   readonly at?: WallMillis
   readonly message?: string
   readonly attempts?: number
+  /** The dead letter of the latest firing of a cron timer that has failed for good. */
+  readonly failure?: { readonly message: string; readonly attempts: number }
 }
 
 export interface ShownEntity extends EntityHead {
@@ -119,10 +130,12 @@ export const SHOW_ENTITY: Operation<
     if (found.value === undefined || !isPresent(decodeRecord(found.value)))
       throw notFound(`there is no entity '${entity}' with id '${id}'`)
     const record = decodeRecord(found.value)
-    const timers = [...record.timers].slice(offset, offset + MOST_TIMERS).map(async ([name, timer]) => ({
+    const own = [...record.timers].filter(([name]) => isOwnTimer(name)).slice(offset, offset + MOST_TIMERS)
+    const timers = own.map(async ([name, timer]) => ({
       ...(await findTimer(troupe, { entity, id, name, timer }, options).catch(
         (error: unknown) => ignoreUnsupported(error) ?? storedTimer(name, timer),
       )),
+      ...(await failureOf(troupe, { entity, id, name }, record, options)),
       ...(payloads && { input: codec.decode(timer.input) }),
     }))
     const head = { ...headOf({ ...found, id }), timers: await Promise.all(timers), timerQueue: queue.name }
@@ -159,7 +172,7 @@ export function entitiesByName(troupe: Opened): EntitiesByName {
 
 export function headOf({ id, value, revision }: Omit<FoundEntity, 'entity'>): EntityHead {
   const { version, state, timers } = decodeRecord(value)
-  return { id, version, revision, stateBytes: state.length, timerCount: timers.size }
+  return { id, version, revision, stateBytes: state.length, timerCount: [...timers.keys()].filter(isOwnTimer).length }
 }
 
 export function contentOf(troupe: Opened, record: EntityRecord): Pick<ShownEntity, 'state' | 'events'> {
@@ -180,6 +193,37 @@ export async function findTimer(
   const message = found?.state === 'done' ? undefined : found
   const at = timer.isDead || message === undefined ? undefined : Math.round(message.dueAt)
   return { ...storedTimer(name, timer), ...defined({ at, message: message?.id, attempts: message?.attempts }) }
+}
+
+async function failureOf(
+  troupe: Opened,
+  place: One & { readonly name: string },
+  { timers }: EntityRecord,
+  options: CallOptions,
+): Promise<Pick<FoundTimer, 'failure'>> {
+  const timer = timers.get(failedName(place.name))
+  const { message, attempts = 0 } =
+    (timer && (await findTimer(troupe, { ...place, timer }, options).catch(ignoreUnsupported))) ?? {}
+  return message === undefined ? {} : { failure: { message, attempts } }
+}
+
+/** Refuses the dead letter of a timer if its delivery would run no handler. Other dead letters pass. */
+export async function checkTimerLetter(
+  troupe: Opened,
+  queue: string,
+  letter: InspectedQueueMessage,
+  options: CallOptions,
+): Promise<void> {
+  const [, entity] = /^troupe\/timer\/(.+?)(?:@troupe\/entity\/.*)?$/s.exec(queue) ?? []
+  if (entity === undefined) return
+  const due = letter.value as TimerMessage
+  if (typeof due?.timer !== 'string' || !isOwnTimer(due.timer)) return
+  const { value } = await storageOf(troupe).driver.maps.get(definitionOf(entity).map, letter.key, options)
+  if (value !== undefined && firingName(decodeRecord(value).timers, due) !== undefined) return
+  throw new TroupeError(
+    'CONFLICT',
+    `the timer '${due.timer}' was cleared, was set again, or has failed again since, so this dead letter would run nothing: remove it`,
+  )
 }
 
 function storedTimer(name: string, { handler, cron, at, isDead = false }: StoredTimer): FoundTimer {

@@ -8,6 +8,7 @@ import type { Millis } from '../../../base/time.ts'
 import { endableStream } from '../../../call/endable-iterator.ts'
 import { orAborted } from '../../../call/pause.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
+import { waitersOf } from '../../../contract/convention/lock.ts'
 import { otherPermits } from '../../../contract/errors.ts'
 import { denialRetry } from '../../shared/warning.ts'
 import type { Database, Statement } from '../connection/database.ts'
@@ -89,7 +90,10 @@ export class PostgresLocks implements Locks, Elections {
   async locks(options: CallOptions): Promise<readonly LockStatus[]> {
     const candidates = await this.#database.query<Candidate>(options, STATUS, [null])
     const byName = Map.groupBy(candidates, ({ name }) => textOf(name))
-    return Array.from(byName, ([name, all]) => statusOf(name, all))
+    return Array.from(byName, ([name, all]) => ({
+      ...statusOf(name, all),
+      ...waitersOf(all.filter(({ token }) => token === null)),
+    }))
   }
 
   observe(name: string, { signal }: { readonly signal?: AbortSignal }): AsyncIterable<LockStatus> {

@@ -93,6 +93,8 @@ export interface LockState {
   }[]
   /** How many calls wait for the lock. */
   readonly waiting: number
+  /** The first of these calls, in their order and named like the holders. Only `cluster.locks` lists them. */
+  readonly waiters?: readonly { readonly value: unknown; readonly program?: string }[]
 }
 
 /** A lease to which keys of maps can be attached. The keys are deleted when it ends. */
@@ -274,17 +276,17 @@ export async function openLease(
   })
 }
 
-export function lockState({ codec }: LockParts, status: LockStatus): LockState {
-  const holders = status.holders.map((holder) => {
+export function lockState({ codec }: LockParts, { holders, waiters, ...status }: LockStatus): LockState {
+  const decoded = <Claim extends { readonly value: Uint8Array }>(claim: Claim) => {
     try {
-      const value = codec.decode(holder.value)
+      const value = codec.decode(claim.value)
       const program: unknown = Object(value)[PROGRAM]
-      return typeof program === 'string' ? { ...holder, value: null, program } : { ...holder, value }
+      return typeof program === 'string' ? { ...claim, value: null, program } : { ...claim, value }
     } catch (error) {
-      return unreadable({ ...holder }, error)
+      return unreadable({ ...claim }, error)
     }
-  })
-  return { ...status, holders }
+  }
+  return { ...status, holders: holders.map(decoded), ...(waiters && { waiters: waiters.map(decoded) }) }
 }
 
 export class HeldLock implements Lock {

@@ -10,7 +10,7 @@ import type { EntityCollection, EntityIdsOptions, InspectedEntity } from '../def
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { Order } from '../run/request.ts'
 import { readState } from '../state/journal.ts'
-import { decodeRecord, isPresent } from '../state/record.ts'
+import { decodeRecord, isOwnTimer, isPresent } from '../state/record.ts'
 import type { StateParts } from '../state/stored.ts'
 import type { Caller } from './handle.ts'
 
@@ -81,9 +81,11 @@ export class StoredEntities implements EntityCollection {
     const record = decodeRecord(value)
     if (!isPresent(record)) return undefined
     const { version, state } = record
-    const timers = Array.from(record.timers, ([name, { handler, at }]) => {
-      return at === undefined ? { name, handler } : { name, handler, at }
-    })
+    const timers = [...record.timers]
+      .filter(([name]) => isOwnTimer(name))
+      .map(([name, { handler, at }]) => {
+        return at === undefined ? { name, handler } : { name, handler, at }
+      })
     const head = { id, version, revision, timers }
     try {
       return { ...head, state: readState({ ...this.#definition, version }, { version, state }, this.#parts.codec) }

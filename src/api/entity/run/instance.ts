@@ -338,7 +338,7 @@ export class Instance implements LiveEntity {
   #beginRun(request: Request, known: KnownEntity): EntityRun {
     const run = new EntityRun(this.#shard.parts, known, request)
     this.run = run
-    if (request.due !== undefined) run.fired(request.due.timer, request.due.isSkipped)
+    if (request.due !== undefined) run.fired(request.due)
     request.begin(run)
     return run
   }
@@ -396,7 +396,9 @@ export class Instance implements LiveEntity {
     const { engineClock } = this.#shard.parts
     if (request.due !== undefined) {
       const known = this.#known ?? (await this.#loaded(request))
-      engineClock.reached(known?.record.timers.get(request.due.timer)?.at ?? 0)
+      // The dead letter of an earlier firing does not prove that the next time has come.
+      const timer = known?.record.timers.get(request.due.timer)
+      engineClock.reached((timer?.number === request.due.number ? timer.at : undefined) ?? 0)
     }
     if (!engineClock.isStale) return
     const compared = this.#throughOutage(request, () => engineClock.compare(this.#shard.definition.map, this.id, {}))

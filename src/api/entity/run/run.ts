@@ -18,9 +18,9 @@ import type { SignalCall } from '../../message/signal-run.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers, EntitySelf, TimerOptions } from '../definition/entity.ts'
 import { argumentsFor } from '../state/copy.ts'
-import type { StoredTimer } from '../state/record.ts'
+import { failedName, firingName, isOwnTimer, type StoredTimer } from '../state/record.ts'
 import type { AsyncContexts } from './context.ts'
-import type { Request } from './request.ts'
+import type { DueTimer, Request } from './request.ts'
 import { type FormerState, type NextState, RunState } from './run-state.ts'
 import { Steps } from './steps.ts'
 
@@ -174,7 +174,7 @@ export class EntityRun implements EntitySelf<unknown> {
 
   get timers(): readonly string[] {
     this.#check('timers')
-    return [...this.timersAfter.keys()]
+    return [...this.timersAfter.keys()].filter(isOwnTimer)
   }
 
   idempotencyKey(effect: string): string {
@@ -252,6 +252,7 @@ export class EntityRun implements EntitySelf<unknown> {
     const timer = this.timersAfter.get(name)
     if (timer === undefined) return false
     this.#changedTimers().delete(name)
+    this.#changedTimers().delete(failedName(name))
     // Makes the message of a removed timer due now, so that the message is not stored until its time. Without its timer
     // it has no effect.
     buffer.send(this.definition.timers, { timer: name, number: 0 }, messageOf(this.id, name, timer))
@@ -259,13 +260,15 @@ export class EntityRun implements EntitySelf<unknown> {
   }
 
   /** Notes that this run handles the timer, or skips it: sets its next time, removes it, or marks it as dead. */
-  fired(name: string, isSkipped = false): void {
+  fired(due: DueTimer): void {
+    const [name = '', isSkipped] = [firingName(this.timersAfter, due), due.isSkipped === true]
     const timer = this.timersAfter.get(name)
     if (timer === undefined) return
     const { number, handler, input, cron, at = 0 } = timer
     // The message of a skipped timer becomes a dead letter, so the next message must not replace it.
     const rest = { handler, input, slot: timer.slot + (isSkipped ? 1 : 0) }
     const next = cron && this.#parts.nextTime(cron, Math.max(at, this.#parts.engineClock.wallTime()))
+    if (next !== undefined && isSkipped) this.#changedTimers().set(failedName(name), { ...rest, number, isDead: true })
     if (cron !== undefined && next !== undefined) this.#set(name, { ...rest, cron }, { at: next })
     else if (isSkipped) this.#changedTimers().set(name, { ...rest, number, isDead: true })
     else this.#changedTimers().delete(name)

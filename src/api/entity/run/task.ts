@@ -2,7 +2,7 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
-import type { EntityRecord } from '../state/record.ts'
+import { type EntityRecord, firingName } from '../state/record.ts'
 import { type Load, load } from './load.ts'
 import { answerAgain } from './repeat.ts'
 import type { Request } from './request.ts'
@@ -35,10 +35,10 @@ export function taskOf(
     }
   }
   if (due === undefined) return { handler: callable(handlers[handler]), input: request.input }
-  const timer = record.timers.get(due.timer)
+  const timer = record.timers.get(firingName(record.timers, due) ?? '')
   const isSkipped = due.isSkipped === true
-  // If the numbers differ, the timer was cleared, set again, or has been handled already.
-  if (timer?.number !== due.number || (isSkipped && timer.isDead === true)) {
+  // Without a timer of this number, it was cleared, set again, or has been handled already.
+  if (timer === undefined || (isSkipped && timer.isDead === true)) {
     request.resolve(undefined)
     return undefined
   }

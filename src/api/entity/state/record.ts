@@ -156,3 +156,22 @@ function readTimer(reader: ByteReader): StoredTimer {
   if (cron.cron !== '') return { ...timer, cron, at }
   return at === DEAD ? { ...timer, isDead: true } : timer
 }
+
+/** The name under which a cron timer keeps its latest failed firing, so that the dead letter can be redriven. */
+export function failedName(timer: string): string {
+  return `${timer}\0failed`
+}
+
+/** Whether the application has set the timer with this name. Its names have no NUL. */
+export function isOwnTimer(name: string): boolean {
+  return !name.includes('\0')
+}
+
+/** Returns the name of the stored timer to which a message belongs; undefined if it belongs to none any more. */
+export function firingName(
+  timers: ReadonlyMap<string, StoredTimer>,
+  { timer, number }: { readonly timer: string; readonly number: number },
+): string | undefined {
+  if (timers.get(timer)?.number === number) return timer
+  return timers.get(failedName(timer))?.number === number ? failedName(timer) : undefined
+}

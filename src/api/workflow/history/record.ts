@@ -198,3 +198,6 @@ export function callTitle(key: string): string {
   const { kind, count, name } = parseCall(key)
   return `${kind}${name === '' ? '' : ` '${name}'`}${count === 1 ? '' : ` #${count}`}`
 }
+
+/** The name of the query with which tools ask a program for the open calls of a run. */
+export const OPEN_CALLS_QUERY = 'troupe/open-calls'

@@ -8,10 +8,13 @@ import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { RunHistory } from '../history/history.ts'
 import type { Outcome, SentSignal, Start } from '../history/mail.ts'
+import { OPEN_CALLS_QUERY } from '../history/record.ts'
 import type { Replay } from '../replay/replay.ts'
 import { noAnswer, type RequestKind } from '../replay/requests.ts'
 import { enter, type RunHost, replayOf } from '../run/host.ts'
 import type { FinishedRuns } from './finished-runs.ts'
+
+const MOST_OPEN_CALLS = 100
 
 type QueryHost = RunHost & { readonly finished: FinishedRuns }
 
@@ -87,6 +90,10 @@ export async function answerAgain(host: QueryHost, asked: Asked, id: string): Pr
 function answerOf(host: RunHost, asked: Asked, { id, head }: { id: string; head: Head }, replay: Replay): End {
   if (replay.divergence !== undefined) throw replay.divergence
   if (!replay.hasBegun) throw notNow(host, asked, id, head)
+  if (asked.name === OPEN_CALLS_QUERY) {
+    const calls = replay.open.values().map(({ key, work, isBusy }) => [key, work !== undefined && isBusy])
+    return { state: 'completed', value: host.store.values.encodeOwn(calls.take(MOST_OPEN_CALLS).toArray()) }
+  }
   return enter(host, id, () => replay.requests.consider('query', asked.name, asked.value))
 }
 

@@ -23,6 +23,7 @@ import type {
   LockStatus,
   Locks,
 } from '../../../contract/contract.ts'
+import { waitersOf } from '../../../contract/convention/lock.ts'
 import { otherPermits } from '../../../contract/errors.ts'
 import { lockTitle } from '../../../telemetry/log/redact.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
@@ -168,7 +169,7 @@ export class NativeLeases implements Locks, Elections, Leases {
     const found: LockStatus[] = []
     await readPages(this.#router, { encode: encodeLocks }, options, (answer) => {
       const { locks, hasMore } = decodeLocks(answer)
-      for (const { name, state } of locks) found.push(statusOf(name, state))
+      for (const { name, state } of locks) found.push({ ...statusOf(name, state), ...waitersOf(state.waiters) })
       return hasMore ? locks.at(-1)?.name : undefined
     })
     return found.sort((a, b) => (a.name < b.name ? -1 : 1))

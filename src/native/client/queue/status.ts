@@ -41,7 +41,11 @@ export async function readOverview(
   const queues = new Map<string, Found>()
   for (const stats of await readList(router, OVERVIEW, options))
     queues.getOrInsert(stats.name, { stats: [], consumers: [] }).stats.push(stats)
-  for (const { queue = '', ...consumer } of consumers) queues.get(queue)?.consumers.push(consumer)
+  for (const { queue = '', ...consumer } of consumers) {
+    // A worker of the application makes its queue known before the first message.
+    if (queue !== '' && !queue.includes('troupe/')) queues.getOrInsert(queue, { stats: [], consumers: [] })
+    queues.get(queue)?.consumers.push(consumer)
+  }
   const now = router.clock.wallTime()
   const all = Array.from(queues, ([name, found]) => ({
     name,

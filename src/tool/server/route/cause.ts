@@ -1,5 +1,6 @@
-/** A cause is what failed messages have in common: their reason, and their last error without ids, numbers and addresses. */
+/** A cause is what failed messages have in common: their reason, and their last error without ids, names, numbers and addresses. */
 
+import type { FailureRecord } from '../../../api/message/failure-record.ts'
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import { defined } from '../../../base/argument.ts'
 import { hashText } from '../../../base/binary/hash.ts'
@@ -7,7 +8,11 @@ import type { CauseItem } from '../schema/answer/queues.ts'
 import { kindOf } from '../schema/message.ts'
 
 const WORD = /[\p{L}\d_@+-]+(?:[.:]+[\p{L}\d_@+-]+)*/gu
-const WORD_OR_GAP = new RegExp(`…|${WORD.source}`, 'gu')
+/** Quotes usually hold data. They do not if they are a part of JSON, or name a part of the code or the schema. */
+const QUOTED =
+  /(?<=^|[ (=])(?<!(?:reading|setting|property|function|module|type|relation|table|column|constraint|[{[,:]) )(["'`])(?:(?!\1).){1,200}\1(?=$|[ ),.;]|: )/u
+const PART = new RegExp(`${QUOTED.source}|${WORD.source}`, 'gu')
+const PART_OR_GAP = new RegExp(`…|${PART.source}`, 'gu')
 /** Matches words such as `status:503`, `HTTP_503` and SMTP's `550-5.1.1`. */
 const STATUS_WORD = /^(?:(?:(?:http|status|code)[_:-]?)+\d{3}|\d{3}-\d\.[\d.]+)$/i
 /** After these texts, any three digits are a status code. */
@@ -22,7 +27,10 @@ const UNIT = /^ ?(?:ms|s|bytes|rows|items|errors|characters)\b/
 
 /** Names the cause of a message by a hash, which tells nothing of the error's text. */
 export function causeOf({ death, lastError }: InspectedQueueMessage): string {
-  const text = lastError === undefined ? '' : `${kindOf(lastError)}\n${patternOf(lastError.message)}`
+  const text =
+    lastError === undefined
+      ? ''
+      : `${kindOf(lastError)}\n${patternOf(textOf(lastError, lastError.causeCode === undefined))}`
   return [1, 2].map((seed) => (hashText(`${death}\n${text}`, seed) >>> 0).toString(36)).join('-')
 }
 
@@ -45,23 +53,30 @@ export class Causes {
     if (death === undefined && lastError === undefined) return
     const cause = causeOf(message)
     const known = this.#items.get(cause)
-    const text = this.#payloads ? lastError?.message : undefined
+    const text = this.#payloads && lastError ? textOf(lastError, true) : undefined
     this.#items.set(cause, {
       cause,
       count: (known?.count ?? 0) + 1,
       ...defined({
         death,
         errorKind: lastError && kindOf(lastError),
-        message: text && commonOf(String(text), known?.message),
+        message: text && commonOf(text, known?.message),
         lastDiedAt: diedAt && Math.max(diedAt, known?.lastDiedAt ?? 0),
       }),
     })
   }
 }
 
-function patternOf(message: unknown): string {
-  const text = String(message)
-  return text.replace(WORD, (word, at: number) => (/[\d@]/.test(word) && !isStatus(word, text, at) ? '…' : word))
+/** The message of an error, and that of its innermost cause: `fetch failed` alone says nothing. */
+function textOf({ message, causes }: FailureRecord, hasInner: boolean): string {
+  const inner = hasInner && Array.isArray(causes) ? causes.at(-1) : undefined
+  return inner === undefined ? String(message) : `${message}, caused by ${inner}`
+}
+
+function patternOf(text: string): string {
+  return text.replace(PART, (part, quote: string | undefined, at: number) =>
+    quote !== undefined || (/[\d@]/.test(part) && !isStatus(part, text, at)) ? '…' : part,
+  )
 }
 
 function isStatus(word: string, text: string, at: number): boolean {
@@ -75,7 +90,7 @@ function isStatus(word: string, text: string, at: number): boolean {
 /** Keeps the words that two messages of one cause share. */
 function commonOf(text: string, other = text): string {
   if (text === other) return text
-  const words = other.match(WORD_OR_GAP) ?? []
+  const words = other.match(PART_OR_GAP) ?? []
   let at = 0
-  return text.replace(WORD_OR_GAP, (word) => (word === words[at++] ? word : '…'))
+  return text.replace(PART_OR_GAP, (word) => (word === words[at++] ? word : '…'))
 }

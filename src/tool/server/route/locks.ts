@@ -13,6 +13,7 @@ import { type Routes, route } from './route.ts'
 import { onAll } from './targets.ts'
 import { leaseField, waitField } from './wait.ts'
 
+const MOST_WAITERS = 20
 const LOCK = text('The name of the lock.')
 const RECEIPT = text('The receipt of the lock.')
 const TTL = leaseField('For how long the lock is yours.')
@@ -92,7 +93,7 @@ class HeldLock implements Held {
   }
 }
 
-function lockItem({ name, holders, waiting }: LockState): LockItem {
+function lockItem({ name, holders, waiting, waiters = [] }: LockState): LockItem {
   return {
     lock: name,
     holders: holders.map((holder) => ({
@@ -102,6 +103,7 @@ function lockItem({ name, holders, waiting }: LockState): LockItem {
       program: holder.program,
     })),
     waiting,
+    waiters: waiters.slice(0, MOST_WAITERS).map((waiter) => ({ value: readable(waiter), program: waiter.program })),
   }
 }
 

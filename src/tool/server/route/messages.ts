@@ -85,10 +85,10 @@ export const MESSAGE_ROUTES: Routes = {
     query: { queue: QUEUE, ...MESSAGE_NAME, payloads: PAYLOADS },
     answer: async (services, { query, options, may }) => {
       const mayRead = (queue: string): boolean => may('read', 'queue', queue)
-      const message = existing(
-        await services.troupe.queue(queueNamed(query.queue)).inspect(messageName(query), options),
-      )
-      return new FlowTree(services, { options, payloads: query.payloads, mayRead }).around(query.queue, message)
+      const message = await services.troupe.queue(queueNamed(query.queue)).inspect(messageName(query), options)
+      const tree = new FlowTree(services, { options, payloads: query.payloads, mayRead })
+      const id = message === undefined ? query.id : message.state === 'done' && message.id
+      return (id ? await tree.ended(query.queue, id) : undefined) ?? tree.around(query.queue, existing(message))
     },
   }),
   'GET /api/causes': route({

@@ -1,7 +1,9 @@
+import type { ScheduleState } from '../../../api/message/schedule/schedule.ts'
 import { defined, invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
-import type { NamedQueueStats } from '../../../contract/contract.ts'
+import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
 import { notFound, QUEUE, queueNamed } from '../../operation/dataset.ts'
+import { checkTimerLetter } from '../../operation/entities.ts'
 import { filled, flag, text } from '../../operation/field.ts'
 import {
   COUNT_MESSAGES,
@@ -16,6 +18,7 @@ import {
 } from '../../operation/queues.ts'
 import type { QueueItem } from '../schema/answer/queues.ts'
 import { ofKey } from '../service/messages.ts'
+import type { Services } from '../service/services.ts'
 import { listed, listFields, sortedSlice } from './list.ts'
 import { changedOne, routeOf } from './operation-route.ts'
 import { type Routes, route } from './route.ts'
@@ -35,24 +38,34 @@ const CHANGING = {
   background: BACKGROUND,
 }
 
+const EMPTY = { waiting: 0, delayed: 0, leased: 0, dead: 0, isPaused: false, oldestWaitingMs: 0, consumers: [] }
+
 export const QUEUE_ROUTES: Routes = {
   'GET /api/queues': routeOf(LIST_QUEUES, onAll('queue'), {
     query: listFields('queue', 'waiting', 'delayed', 'leased', 'dead', 'oldestWaitingMs', 'consumers', 'isPaused'),
-    answer: async (call) => sortedSlice(listed('queue', await call.perform(), call).map(queueItem), call.query),
+    answer: async (call, services) => {
+      const [stored, schedules] = await Promise.all([call.perform(), schedulesOf(services, call.options)])
+      // An engine may know a queue only from its first message on.
+      const names = new Set(schedules.map(({ queue }) => queue)).difference(new Set(stored.map(({ name }) => name)))
+      const planned = Array.from(names, (name) => ({ name, ...EMPTY }))
+      return sortedSlice(listed('queue', [...stored, ...planned], call).map(queueItem), call.query)
+    },
   }),
   'GET /api/queue': routeOf(COUNT_MESSAGES, onQueue('read'), {
     note: 'The answer also has the schedules of the queue.',
-    answer: async ({ perform, query: { queue }, options }, { troupe, engine }) => {
-      const [stats, schedules, known] = await Promise.all([
+    answer: async ({ perform, query: { queue }, options }, services) => {
+      const [stats, all, known] = await Promise.all([
         perform(),
-        engine?.lacks.includes('schedules') === true ? [] : troupe.schedules.list(options),
-        troupe.cluster.queues(options),
+        schedulesOf(services, options),
+        services.troupe.cluster.queues(options),
       ])
-      if (!known.some(({ name }) => name === queue)) throw notFound(`there is no queue '${queue}'`)
+      const schedules = all.filter((schedule) => schedule.queue === queue)
+      if (schedules.length + stats.consumers.length === 0 && !known.some(({ name }) => name === queue))
+        throw notFound(`there is no queue '${queue}'`)
       return {
         ...queueItem({ name: queue, ...stats }),
         workers: stats.consumers,
-        schedules: schedules.filter((schedule) => schedule.queue === queue).map(scheduleItem),
+        schedules: schedules.map(scheduleItem),
       }
     },
   }),
@@ -118,8 +131,10 @@ export const QUEUE_ROUTES: Routes = {
     query: { queue: QUEUE, id: text('The id of the message.') },
     answer: async ({ troupe, clock, queueTime }, { query: { queue: name, id }, options }) => {
       const queue = troupe.queue(queueNamed(name))
+      const message = await queue.inspect(id, options)
       // Moving a message would take it from its worker.
-      if ((await queue.inspect(id, options))?.state === 'leased') return { changed: 0 }
+      if (message?.state === 'leased') return { changed: 0 }
+      if (message?.state === 'dead') await checkTimerLetter(troupe, name, message, options)
       const at = Math.floor((await queueTime?.(name, options)) ?? clock.wallTime())
       if (await queue.move(id, { at }, options)) return { changed: 1 }
       return { changed: await queue.redrive({ ...options, ids: [id] }) }
@@ -137,6 +152,10 @@ export const QUEUE_ROUTES: Routes = {
       )
     },
   }),
+}
+
+async function schedulesOf({ troupe, engine }: Services, options: CallOptions): Promise<readonly ScheduleState[]> {
+  return engine?.lacks.includes('schedules') === true ? [] : troupe.schedules.list(options)
 }
 
 function queueItem({ name, consumers, isFull: _isFull, ...counts }: NamedQueueStats): QueueItem {

@@ -7,7 +7,7 @@ import { invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts
 import { streamIds } from '../../../platform/system/stream-ids.ts'
 import { readTraceparent, writeTraceparent } from '../../../telemetry/span.ts'
 import { PAYLOADS } from '../../operation/dataset.ts'
-import { choice, integer, text, type ValuesOf } from '../../operation/field.ts'
+import { choice, flag, integer, text, type ValuesOf } from '../../operation/field.ts'
 import { awaitEnd, existingRun } from '../../operation/run.ts'
 import {
   CANCEL_RUN,
@@ -25,8 +25,9 @@ import {
 import type { Right } from '../access/grant.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
-import { eventItem, runAnswer } from '../schema/run.ts'
+import { cutValue, eventItem, runAnswer } from '../schema/run.ts'
 import type { Services } from '../service/services.ts'
+import { largeValue, openCalls } from '../workflow/calls.ts'
 import { offsetAfter, streamEvents } from '../workflow/stream.ts'
 import { changedOne, routeOf, type Target } from './operation-route.ts'
 import { pageOf } from './page.ts'
@@ -39,6 +40,7 @@ const RUN = { workflow: text('The name of the workflow.'), id: text('The id of t
 const SIGNAL_MEMBERS = ['name', 'value', 'deduplicate'] as const
 const NEEDS_PROGRAM = 'A running program must execute the workflow.'
 const WAIT = waitField('How long to wait for the answer.', 1, 10_000)
+const VALUE_LIMIT = integer('A value whose JSON has more characters is cut.', 0, 16 * 2 ** 20, 4_096)
 const WORKFLOW: Target<Pick<typeof RUN, 'workflow'>, { readonly workflow: TroupeWorkflow }> = {
   access: { ...READ, right: 'write' },
   query: { workflow: RUN.workflow },
@@ -67,14 +69,15 @@ export const RUN_ROUTES: Routes = {
     query: {
       wait: waitField('How long to wait for the end of the run. `state` tells if it came.', 0, 0),
       payloads: PAYLOADS,
+      brief: flag('Whether to leave out the result, which may be large.'),
     },
-    answer: async ({ perform, subject: { run }, query: { wait, payloads }, options, lasting }) => {
+    answer: async ({ perform, subject: { run }, query: { wait, payloads, brief }, options, lasting }) => {
       if (wait > 0) {
         await awaitEnd(run, { timeout: wait, signal: lasting() })
         lasting().throwIfAborted()
       }
       const answer = runAnswer(await perform(), payloads)
-      return payloads && answer.state === 'completed'
+      return payloads && !brief && answer.state === 'completed'
         ? { ...answer, result: toJson(await run.result(options)) }
         : answer
     },
@@ -87,7 +90,7 @@ export const RUN_ROUTES: Routes = {
       order: choice('The oldest or the newest event first.', 'asc', 'desc'),
       offset: integer('How many events to skip.', 0, Number.MAX_SAFE_INTEGER, 0),
       limit: integer('The most events to return.', 1, 10_000, 1_000),
-      valueLimit: integer('A value whose JSON has more characters is cut.', 0, 16 * 2 ** 20, 4_096),
+      valueLimit: VALUE_LIMIT,
       payloads: PAYLOADS,
     },
     answer: async (services, { query, options }) => {
@@ -100,6 +103,23 @@ export const RUN_ROUTES: Routes = {
       })
       return { ...page, total: events.length }
     },
+  }),
+  'GET /api/run/calls': route({
+    summary: 'Tell which steps of a run execute, and when its waits and its pauses between attempts end.',
+    access: READ,
+    query: RUN,
+    answer: async ({ troupe }, { query, options }) => ({ items: await openCalls(troupe, query, options) }),
+  }),
+  'GET /api/run/value': route({
+    summary: 'Show the beginning of a value whose event has only `valueBytes`.',
+    access: READ,
+    query: {
+      ...RUN,
+      of: text('`start`, `end`, or the `kind`, `count` and `name` of the event, as in `step 1 charge`.'),
+      valueLimit: VALUE_LIMIT,
+    },
+    answer: async ({ troupe }, { query, options }) =>
+      cutValue(await largeValue(troupe, query, options), query.valueLimit),
   }),
   'GET /api/run/stream': routeOf(STREAM_RUN, onRun('read'), {
     note: 'The header `Last-Event-ID` replaces `from`. The last event is `end`, with the `state` of the run.',

@@ -2,10 +2,10 @@ import { followTopic } from '../../../api/message/follow.ts'
 import type { TopicPeekOptions, TopicRecord, TroupeTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { defined } from '../../../base/argument.ts'
-import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../../contract/contract.ts'
+import type { CallOptions, GroupOffsets, NamedTopic, PartitionStatus } from '../../../contract/contract.ts'
 import { recordsBehind } from '../../../contract/convention/topic.ts'
 import { definitionOf, PAYLOADS, TOPIC } from '../../operation/dataset.ts'
-import { integer } from '../../operation/field.ts'
+import { integer, withDefault } from '../../operation/field.ts'
 import { DELETE_GROUP, DELETE_TOPIC, LIST_GROUPS, LIST_TOPICS } from '../../operation/topics.ts'
 import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../schema/answer/topics.ts'
 import { VALUE_LIMIT, valueItem } from '../schema/message.ts'
@@ -61,6 +61,29 @@ export const TOPIC_ROUTES: Routes = {
       })
     },
   }),
+  'GET /api/records/newest': route({
+    summary: 'Read the newest records of all partitions, the newest first.',
+    access: { right: 'read', kind: 'topic', name: 'topic' },
+    query: {
+      topic: TOPIC,
+      limit: integer('The most records to return.', 1, 100, 50),
+      valueLimit: withDefault(VALUE_LIMIT, 1_000),
+      payloads: PAYLOADS,
+    },
+    answer: async ({ topics }, { query: { limit, payloads, valueLimit, ...query }, options }) => {
+      const topic = await topics.existing(query.topic, options)
+      const partitions = (await topic.partitions(options)).filter(({ records }) => records > 0)
+      let items: RecordItem[] = []
+      for (const status of partitions.sort((one, other) => (other.newest ?? 0) - (one.newest ?? 0))) {
+        if ((status.newest ?? Number.POSITIVE_INFINITY) < (items[limit - 1]?.time ?? 0)) break
+        const own = await lastOf(topic, status, { ...options, limit }, (record) =>
+          recordItem(record, payloads, valueLimit),
+        )
+        items = [...items, ...own].sort((one, other) => other.time - one.time).slice(0, limit)
+      }
+      return { items }
+    },
+  }),
   'GET /api/records': route({
     summary: 'Read records of a partition.',
     access: { right: 'read', kind: 'topic', name: 'topic' },
@@ -95,6 +118,27 @@ async function* recordsOf(
     if (last === undefined || records.length < MOST_AT_ONCE) return
     from = last.offset + 1n
   }
+}
+
+/** Reads the last records of a partition, the newest first. Compaction and purges leave gaps in the offsets. */
+async function lastOf(
+  topic: TroupeTopic<unknown>,
+  { partition, first, end }: PartitionStatus,
+  { limit, ...options }: CallOptions & { readonly limit: number },
+  itemOf: (record: TopicRecord<unknown>) => RecordItem,
+): Promise<readonly RecordItem[]> {
+  const items: RecordItem[] = []
+  for (let [until, span] = [end, BigInt(limit)]; until > first && items.length < limit; span *= 2n) {
+    const from = until - span > first ? until - span : first
+    const some: RecordItem[] = []
+    for await (const record of recordsOf(topic, { ...options, partition, from })) {
+      if (record.offset >= until) break
+      if (some.push(itemOf(record)) > limit) some.shift()
+    }
+    items.push(...some.reverse())
+    until = from
+  }
+  return items
 }
 
 function recordItem(record: TopicRecord<unknown>, payloads: boolean, valueLimit?: number): RecordItem {

@@ -3,13 +3,15 @@
 import type { FailureRecord } from '../../../api/message/failure-record.ts'
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import { defined, LATEST_MS } from '../../../base/argument.ts'
-import { FLOW_HEADER, LARGE_HEADER, PARENT_HEADER } from '../../../base/binary/headers.ts'
+import { CHILD_HEADER, FLOW_HEADER, LARGE_HEADER, PARENT_HEADER } from '../../../base/binary/headers.ts'
 import type { MessageHolder } from '../../../contract/contract.ts'
 import { type Field, optionalInteger } from '../../operation/field.ts'
 import type { JsonValue } from './answer/basic.ts'
 import type { HolderItem, MessageAnswer, MessageItem } from './answer/queues.ts'
 import { optionalJson, toJson } from './json-value.ts'
 import { cutValue } from './run.ts'
+
+const REFUSED_PORT = /\bconnect E[A-Z]+ \S{1,256}:(\d{1,5})\b/
 
 export const VALUE_LIMIT: Field<number | undefined> = optionalInteger(
   'A value whose JSON has more characters is cut. Default: none is cut.',
@@ -29,7 +31,7 @@ export function messageItem(message: InspectedQueueMessage, payloads: boolean, v
     dueAt,
     priority,
     ...defined({ death, diedAt, holder: holder && holderItem(holder) }),
-    ...(isFlow ? { flowRole: 'flow' } : PARENT_HEADER in headers && { flowRole: 'child' }),
+    ...(isFlow ? { flowRole: 'flow' } : (PARENT_HEADER in headers || CHILD_HEADER in headers) && { flowRole: 'child' }),
     ...(payloads && payloadOf(message, valueLimit)),
     ...errorItem(lastError, payloads),
   }
@@ -56,9 +58,11 @@ export function errorItem(
   return { errorKind: kindOf(error), ...(payloads && { error: error as unknown as JsonValue }) }
 }
 
-/** The class, the code and the status of an error. */
-export function kindOf({ name, code, status }: FailureRecord): string {
-  return [...new Set([name, code ?? [], status ?? []].flat().map(String))].join(' ')
+/** The class, the codes and the status of an error, and the port to which it could not connect. */
+export function kindOf({ name, message, code, causeCode, status, causes = [], errors = [] }: FailureRecord): string {
+  const port = REFUSED_PORT.exec([message, causes, errors].flat().join('\n'))?.[1]
+  const parts = [name, code, causeCode, status, port && `port ${port}`].filter((part) => part !== undefined)
+  return [...new Set(parts.map(String))].join(' ')
 }
 
 export function valueItem(value: unknown, limit: number | undefined): ReturnType<typeof cutValue> {

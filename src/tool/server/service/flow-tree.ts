@@ -1,10 +1,12 @@
 /** Finds a flow and its children. An engine keeps only how children have ended, so the others are searched in their queues. */
 
 import { type ChildOutcome, outcomeOf } from '../../../api/message/flow.ts'
+import type { FinishedMessage, HistoryOptions } from '../../../api/message/history.ts'
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import { storageOf } from '../../../api/runtime/open-troupe.ts'
 import { defined } from '../../../base/argument.ts'
-import { FLOW_HEADER, PARENT_HEADER } from '../../../base/binary/headers.ts'
+import { CHILD_HEADER, FLOW_HEADER, PARENT_HEADER } from '../../../base/binary/headers.ts'
+import { ignoring } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, EndOfChild } from '../../../contract/contract.ts'
 import { outlineOf, type Parent, parentOf } from '../../../contract/convention/flow.ts'
@@ -46,7 +48,40 @@ export class FlowTree {
     if (parent === undefined) return this.#below(queue, message)
     for await (const flow of this.#search(parent.queue, ['delayed', 'leased', 'dead', 'waiting']))
       if (this.#isChild(message, parent.queue, flow)) return this.#below(parent.queue, flow)
-    throw notFound(`the flow of message ${message.id} was not found: it may be done`)
+    const flow = await this.#finished(parent.queue, { filter: (entry) => this.#isChild(message, parent.queue, entry) })
+    if (flow !== undefined) return this.#belowFinished(parent.queue, flow)
+    const children = [this.#found(queue, message)]
+    return { queue: parent.queue, name: parent.flow, state: 'gone', children, isPartial: true }
+  }
+
+  /** Describes a flow that only the history of its queue still has. */
+  async ended(queue: string, id: string): Promise<FlowAnswer | undefined> {
+    const flow = await this.#finished(queue, { id })
+    return flow && this.#belowFinished(queue, flow)
+  }
+
+  async #finished(queue: string, search: Pick<HistoryOptions, 'id' | 'filter'>): Promise<FinishedMessage | undefined> {
+    if (!this.#asked.mayRead(queue)) return undefined
+    const options = { ...this.#asked.options, ...search, state: 'completed', limit: 1 } as const
+    const read = async () => Array.fromAsync(this.#services.troupe.queue(queueNamed(queue)).history(options))
+    const [entry] = (await read().catch(ignoring('NOT_FOUND', 'UNSUPPORTED'))) ?? []
+    return entry?.headers[FLOW_HEADER] === undefined ? undefined : entry
+  }
+
+  /** The outcomes of the children have gone with their flow, but dead letters stay. */
+  async #belowFinished(queue: string, flow: FinishedMessage): Promise<FlowAnswer> {
+    const { name, queues = [] } = outlineOf(flow.headers[FLOW_HEADER]) ?? {}
+    const children: ChildItem[] = []
+    for (const childQueue of new Set(queues))
+      for await (const message of this.#search(childQueue, ['dead']))
+        if (this.#isChild(message, queue, flow)) children.push(this.#found(childQueue, message))
+    return { queue, id: flow.id, state: 'done', ...defined({ name }), children, isPartial: true }
+  }
+
+  #found(queue: string, message: InspectedQueueMessage): ChildItem {
+    const { id, key, state, attempts, lastError } = message
+    const number = (this.#parentOf(message)?.child ?? 0) + 1
+    return { queue, id, number, key, state, attempts, ...errorItem(lastError, this.#asked.payloads) }
   }
 
   async #below(queue: string, flow: InspectedQueueMessage): Promise<FlowAnswer> {
@@ -61,8 +96,7 @@ export class FlowTree {
       for await (const message of this.#search(childQueue, ['leased', 'dead', 'delayed', 'waiting'])) {
         const at = this.#parentOf(message)?.child ?? -1
         if (!isOpen(children[at]) || !this.#isChild(message, queue, flow)) continue
-        const { id, key, state, attempts, lastError } = message
-        children[at] = { queue: childQueue, id, key, state, attempts, ...errorItem(lastError, this.#asked.payloads) }
+        children[at] = this.#found(childQueue, message)
         if (!isMissing()) break
       }
     }
@@ -86,15 +120,21 @@ export class FlowTree {
     return { state: outcome?.state ?? 'unknown', ...defined({ queue }), ...result }
   }
 
-  #isChild(child: InspectedQueueMessage, queue: string, flow: InspectedQueueMessage): boolean {
+  #isChild(
+    child: InspectedQueueMessage,
+    queue: string,
+    flow: Pick<FinishedMessage, 'headers' | 'sentAt'> & { readonly finishedAt?: number },
+  ): boolean {
     const parent = this.#parentOf(child)
     const isNamed = parent?.queue === queue && parent.flow === outlineOf(flow.headers[FLOW_HEADER])?.name
-    return isNamed && child.sentAt >= flow.sentAt - SKEW_MS
+    return (
+      isNamed && child.sentAt >= flow.sentAt - SKEW_MS && child.sentAt <= (flow.finishedAt ?? child.sentAt) + SKEW_MS
+    )
   }
 
   /** Returns the flow of a child with the names that the application uses. Engines add to both. */
   #parentOf({ headers }: InspectedQueueMessage): Parent | undefined {
-    const header = headers[PARENT_HEADER]
+    const header = headers[PARENT_HEADER] ?? headers[CHILD_HEADER]
     const parent = header === undefined ? undefined : parentOf(header)
     if (parent === undefined) return undefined
     const queue = new Namespace(this.#services.namespace).own(parent.queue) ?? parent.queue

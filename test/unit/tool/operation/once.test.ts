@@ -22,7 +22,13 @@ const ONLY_ROUTES = [
   ['GET /api/map', 'GET /api/ranges', 'GET /api/selection', 'GET /api/causes', 'GET /api/flow', 'GET /api/records'],
   ['GET /api/tasks', 'POST /api/task/stop', 'GET /api/runs/tasks', 'POST /api/runs/task/stop'],
   ['POST /api/messages/send', 'POST /api/records/publish', 'POST /api/request', 'GET /api/result'],
-  ['POST /api/entity/query', 'GET /api/runs/selection'],
+  [
+    'POST /api/entity/query',
+    'GET /api/runs/selection',
+    'GET /api/run/calls',
+    'GET /api/run/value',
+    'GET /api/records/newest',
+  ],
 ].flat()
 
 /** Commands and routes that have a similar purpose, each with the reason why they are not one operation. */

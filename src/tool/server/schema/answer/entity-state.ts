@@ -53,6 +53,8 @@ export interface TimerItem {
   readonly message?: string
   /** The number of failed attempts of the present firing. */
   readonly attempts?: number
+  /** The dead letter of the latest firing of a cron timer that has failed for good. */
+  readonly failure?: { readonly message: string; readonly attempts: number }
   /** The arguments of the handler. They need `payloads=true`. */
   readonly input?: JsonValue
 }

@@ -12,6 +12,8 @@ export interface LockItem {
     readonly program?: string | undefined
   }[]
   readonly waiting: number
+  /** The first 20 of the waiting callers, in their order. */
+  readonly waiters: readonly { readonly value: JsonValue; readonly program?: string | undefined }[]
 }
 
 /** A lock that a client of the HTTP API holds. */

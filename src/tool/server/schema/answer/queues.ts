@@ -35,7 +35,7 @@ export interface MessageItem {
   /** The size of a value above 1 MiB, which stands here instead of the value. Only a worker gets such a value. */
   readonly valueBytes?: number
   readonly headers?: Readonly<Record<string, string>>
-  /** The class, the code and the status of the latest error, such as `Error ECONNRESET`. */
+  /** The class, the codes, the status and the refused port of the latest error, such as `Error ECONNRESET`. */
   readonly errorKind?: string
   /** The latest error. It needs `payloads=true`. */
   readonly error?: JsonValue
@@ -66,7 +66,11 @@ export interface CauseItem extends Pick<MessageItem, 'death' | 'errorKind'> {
 }
 
 /** The answer of `GET /api/flow?queue=…&id=…`. */
-export interface FlowAnswer extends Pick<MessageItem, 'id' | 'state'> {
+export interface FlowAnswer extends Partial<Pick<MessageItem, 'id'>> {
+  /** `gone`: neither its queue nor its history has the flow. */
+  readonly state: MessageItem['state'] | 'gone'
+  /** Set for a flow that has finished or is gone. Then only children that are dead letters are known. */
+  readonly isPartial?: boolean
   readonly queue: string
   readonly name?: string
   /** The children, in the order in which they were sent. */
@@ -79,6 +83,8 @@ export interface ChildItem
     Pick<MessageItem, 'value' | 'valueStart' | 'valueCharacters'> {
   /** `unknown`: the child has not ended, and a search of 3 s has not found it. */
   readonly state: MessageItem['state'] | 'removed' | 'unknown'
+  /** The place of a child in its flow, from 1, if a search has found the child. */
+  readonly number?: number
   readonly queue?: string
 }
 

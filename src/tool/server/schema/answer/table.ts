@@ -49,6 +49,8 @@ import type { ReceivedAnswer, ReplyAnswer, ResultAnswer, SentAnswer, SentManyAns
 import type {
   ChangedRunsAnswer,
   HistoryAnswer,
+  LargeValueAnswer,
+  OpenCallsAnswer,
   RunAnswer,
   RunItem,
   RunStreamItem,
@@ -117,6 +119,7 @@ export interface Answers {
   'POST /api/topic/delete': Changed
   'POST /api/group/delete': Changed
   'GET /api/records': RecordsAnswer
+  'GET /api/records/newest': RecordsAnswer
   'POST /api/records': PublishedAnswer
   'POST /api/records/publish': PublishedManyAnswer
   'POST /api/group/receive': BatchAnswer
@@ -142,6 +145,8 @@ export interface Answers {
   'POST /api/runs/task/stop': Changed
   'GET /api/run': RunAnswer
   'GET /api/run/history': HistoryAnswer
+  'GET /api/run/calls': OpenCallsAnswer
+  'GET /api/run/value': LargeValueAnswer
   'POST /api/run/signal': Changed
   'POST /api/run/update': ReplyAnswer
   'POST /api/run/query': ReplyAnswer

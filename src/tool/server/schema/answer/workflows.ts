@@ -63,6 +63,21 @@ export interface RunEventItem extends Omit<RunEvent, 'value' | 'error'> {
   readonly error?: FailureRecord
 }
 
+/** The answer of `GET /api/run/calls`. It is empty if the program of a running run does not answer. */
+export interface OpenCallsAnswer {
+  readonly items: readonly OpenCallItem[]
+}
+
+export interface OpenCallItem extends Required<Pick<RunEvent, 'kind' | 'name' | 'count'>> {
+  /** Whether an attempt of the step executes. */
+  readonly isExecuting: boolean
+  /** When the wait ends at the latest, or when the next attempt begins. */
+  readonly until?: number
+}
+
+/** The answer of `GET /api/run/value`. */
+export interface LargeValueAnswer extends Pick<RunEventItem, 'value' | 'valueStart' | 'valueCharacters'> {}
+
 /** An event of `GET /api/run/stream`. Its id is its `offset`. */
 export interface RunStreamItem extends Omit<RunStreamEntry, 'value'> {
   /** The value that the step has written. */

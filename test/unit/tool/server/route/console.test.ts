@@ -251,3 +251,64 @@ test('a search of the logs covers all that the nodes keep, and its pages reach t
   expect(await api.get('GET /api/logs', '?filter=the+FIRST')).toMatchObject({ total: 1, items: [{ time: 0 }] })
   expect(await api.get('GET /api/logs', '?offset=230')).toMatchObject({ total: 231, items: [{ time: 0 }] })
 })
+
+/** Returns the counts and the kinds of the causes of these errors, without payloads. */
+async function kindsOf(...errors: readonly Error[]) {
+  const { api, time } = await open()
+  const queue = api.troupe.queue(defineQueue<number>('calls', { maxAttempts: 1 }))
+  await queue.sendAll([...errors.keys()])
+  queue.work(({ value }) => Promise.reject(errors[value]))
+  await pass(time, 100)
+  return (await api.get('GET /api/causes', '?queue=calls')).items.map(({ count, errorKind }) => [count, errorKind])
+}
+
+const coded = (code: string, message: string): Error => Object.assign(new Error(message), { code })
+const fetchFailed = (cause: Error): Error => new TypeError('fetch failed', { cause })
+
+test('causes tell `fetch failed` apart by its inner error, also with payloads hidden', async () => {
+  const unknown = ['a.org', 'b.org'].map((host) => coded('ENOTFOUND', `getaddrinfo ENOTFOUND ${host}`))
+  const inner = [
+    ...unknown,
+    coded('CERT_HAS_EXPIRED', 'certificate has expired'),
+    new Error('bad port'),
+    new Error('redirect'),
+  ]
+  expect(await kindsOf(...inner.map(fetchFailed))).toEqual([
+    [2, 'TypeError ENOTFOUND'],
+    [1, 'TypeError CERT_HAS_EXPIRED'],
+    [1, 'TypeError'],
+    [1, 'TypeError'],
+  ])
+})
+
+test('each refused port is a cause, whatever its host', async () => {
+  const refused = ['10.0.0.1:5432', '::1:5432', '10.0.0.1:6379'].map((to) =>
+    coded('ECONNREFUSED', `connect ECONNREFUSED ${to}`),
+  )
+  expect(await kindsOf(...refused)).toEqual([
+    [2, 'Error ECONNREFUSED port 5432'],
+    [1, 'Error ECONNREFUSED port 6379'],
+  ])
+})
+
+test.each([
+  ['user "%" has no address', 1],
+  ["can't find '%'", 1],
+  ["Cannot read properties of undefined (reading '%')", 2],
+  ['relation "%" does not exist', 2],
+  ['{"error": "%", "retry": false}', 2],
+])('quoted names in `%s` make %i causes of two errors', async (text, causes) => {
+  expect(await kindsOf(...['bob', 'Ann Lee'].map((name) => new Error(text.replace('%', name))))).toHaveLength(causes)
+})
+
+test('the newest records of a topic come from all partitions, also across gaps in their offsets', async () => {
+  const { api, time } = await open()
+  const topic = api.troupe.topic(defineTopic<number>('clicks', { partitions: 8 }))
+  for (let at = 0; at < 40; at++) {
+    await topic.publish(at, { key: at < 10 ? `user-${at}` : 'gone' })
+    await pass(time, 1)
+  }
+  await topic.purge({ key: 'gone' })
+  const { items } = await api.get('GET /api/records/newest', '?topic=clicks&limit=7&payloads=true')
+  expect(items.map(({ value }) => value)).toEqual([9, 8, 7, 6, 5, 4, 3])
+})

@@ -98,9 +98,10 @@ test('the audit lists each dataset that an administrator has changed in a transa
   await run({ get: [ANN] })
   await run({ delete: [ANN, BOB], send: [{ queue: 'mails', value: 1 }] }, 'write', 'admin:map:debts', 'admin:queue')
   const { items } = await api.get('GET /api/audit')
-  expect(items.map(({ action, name }) => `${action} ${name}`).sort()).toEqual([
-    'POST /api/transaction debts',
-    'POST /api/transaction mails',
+  expect(items.map(({ action, name, count = 'listed' }) => `${action} ${name} ${count}`).sort()).toEqual([
+    'POST /api/transaction credits 1',
+    'POST /api/transaction debts listed',
+    'POST /api/transaction mails listed',
   ])
 })
 
