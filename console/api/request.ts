@@ -5,7 +5,7 @@ import { type Query, queryText } from '../address.ts'
 import { refusal, token, user } from './token.ts'
 
 export class ApiError extends Error {
-  /** The code of the error: one of Troupe's, or `NO_ANSWER` if none came from the node. */
+  /** The code of the error: one of Troupe's, `REFUSED` by a proxy, or `NO_ANSWER` if none came from the node. */
   readonly code: string
 
   constructor(code: string, message: string) {
@@ -29,7 +29,9 @@ export async function send(
   if (refusal.peek() !== undefined || sent === undefined)
     throw new ApiError('UNAUTHENTICATED', 'There is no valid token.')
   const headers = new Headers(user === undefined ? { authorization: `Bearer ${sent}` } : {})
-  if (options.body !== undefined) headers.set('content-type', 'application/json')
+  // The body parser of an application would refuse a plain value, and round large numbers. It leaves this type alone.
+  const type = user === undefined ? 'application/json' : 'application/vnd.troupe+json'
+  if (options.body !== undefined) headers.set('content-type', type)
   const response = await fetch(new URL(`api/${path}`, document.baseURI), {
     ...options,
     method,
@@ -81,5 +83,5 @@ export function notText(what: string): ApiError {
 export function errorOf(answer: unknown, status?: number): ApiError {
   const error = (answer as Partial<Failure> | undefined)?.error
   if (typeof error?.code === 'string') return new ApiError(error.code, error.message)
-  return new ApiError('NO_ANSWER', `A proxy answered with the HTTP status ${status}, in the place of the node.`)
+  return new ApiError(Number(status) < 500 ? 'REFUSED' : 'NO_ANSWER', `A proxy answered with the HTTP status ${status}, in the place of the node.`)
 }

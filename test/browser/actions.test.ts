@@ -27,7 +27,6 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     site = await Site.open(1)
     troupe = await open({ connect: site.cluster.addresses, workflows: [visit, refund] })
     page = await site.visit()
-    page.setDefaultTimeout(TIMEOUT_MS)
     page.on('pageerror', (error) => errors.push(error.message))
   })
 
@@ -379,6 +378,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await page.getByLabel('Key contains').fill('')
       await gone(page, 'Searching…')
       await page.getByLabel('Key is').fill('bob')
+      await seen(page, 'Dead letters 0')
       await page.getByText('History', { exact: true }).click()
       await seen(page, /No finished message fits|keeps no finished messages/)
       expect(await page.getByLabel('Key is').inputValue()).toBe('bob')

@@ -21,7 +21,6 @@ describe.skipIf(browserPath === undefined)('the console during an outage', () =>
     site = await Site.open()
     troupe = await open({ connect: site.cluster.addresses, workflows: [invoice] })
     page = await site.visit()
-    page.setDefaultTimeout(TIMEOUT_MS)
   })
 
   afterAll(async () => {

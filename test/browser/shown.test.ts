@@ -66,7 +66,6 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     const workflows = [sleeper, backoff, slow, large, racer, stubborn]
     troupe = await open({ connect: site.cluster.addresses, workflows, entities: [meter] })
     page = await site.visit()
-    page.setDefaultTimeout(TIMEOUT_MS)
     page.on('pageerror', (error) => errors.push(error.message))
   })
 

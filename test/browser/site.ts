@@ -5,6 +5,7 @@ import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { ProcessCluster } from '../process/cluster.ts'
 import { freePorts, troupe } from '../process/os-process.ts'
+import { TIMEOUT_MS } from './steps.ts'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable']
 
@@ -76,7 +77,9 @@ export class Site {
 
   /** Opens the link that a node prints, then a place in the console such as `queues?sort=waiting`. */
   async visit(place = 'overview', url: string = this.urlOf('n1')): Promise<Page> {
-    const page = await (await this.#browser.newContext({ timezoneId: 'Asia/Tokyo' })).newPage()
+    const context = await this.#browser.newContext({ timezoneId: 'Asia/Tokyo' })
+    context.setDefaultTimeout(TIMEOUT_MS)
+    const page = await context.newPage()
     await page.goto(`${url}#token=${encodeURIComponent(this.token)}`)
     // Use the address that the page has now, because behind a proxy the page corrects it.
     await page.goto(new URL(`#/${place}`, page.url()).href)

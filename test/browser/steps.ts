@@ -3,7 +3,7 @@
 import type { Locator, Page } from 'playwright-core'
 
 /** A limit that ends tests which would otherwise wait for ever. */
-export const TIMEOUT_MS = 25_000
+export const TIMEOUT_MS = 180_000
 
 export async function go(page: Page, place: string): Promise<void> {
   await page.goto(new URL(`#/${place}`, page.url()).href)

@@ -58,7 +58,7 @@ export function checkSite({ header }: HttpRequest, trusted: readonly string[]): 
 
 export function checkJson(request: Pick<HttpRequest, 'header'>): void {
   const type = request.header('content-type') ?? ''
-  if (/^application\/json\s*(;|$)/i.test(type)) return
+  if (/^application\/(?:vnd\.troupe\+)?json\s*(;|$)/i.test(type)) return
   throw invalidArgument(`the body must be JSON, with the header \`content-type: application/json\`, got '${type}'`)
 }
 

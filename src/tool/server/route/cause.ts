@@ -7,7 +7,7 @@ import { hashText } from '../../../base/binary/hash.ts'
 import type { CauseItem } from '../schema/answer/queues.ts'
 import { kindOf } from '../schema/message.ts'
 
-const WORD = /[\p{L}\d_@+-]+(?:[.:]+[\p{L}\d_@+-]+)*/gu
+const WORD = /(?:(?<= )::)?[\p{L}\d_@+-]+(?:[.:]+[\p{L}\d_@+-]+)*/gu
 /** Quotes usually hold data. They do not if they are a part of JSON, or name a part of the code or the schema. */
 const QUOTED =
   /(?<=^|[ (=])(?<!(?:reading|setting|property|function|module|type|relation|table|column|constraint|[{[,:]) )(["'`])(?:(?!\1).){1,200}\1(?=$|[ ),.;]|: )/u

@@ -308,7 +308,8 @@ test('the newest records of a topic come from all partitions, also across gaps i
     await topic.publish(at, { key: at < 10 ? `user-${at}` : 'gone' })
     await pass(time, 1)
   }
-  await topic.purge({ key: 'gone' })
-  const { items } = await api.get('GET /api/records/newest', '?topic=clicks&limit=7&payloads=true')
+  await Promise.all([topic.purge({ key: 'gone' }), pass(time, 100)])
+  const reading = api.get('GET /api/records/newest', '?topic=clicks&limit=7&payloads=true')
+  const [{ items }] = await Promise.all([reading, pass(time, 100)])
   expect(items.map(({ value }) => value)).toEqual([9, 8, 7, 6, 5, 4, 3])
 })
