@@ -83,5 +83,8 @@ export function notText(what: string): ApiError {
 export function errorOf(answer: unknown, status?: number): ApiError {
   const error = (answer as Partial<Failure> | undefined)?.error
   if (typeof error?.code === 'string') return new ApiError(error.code, error.message)
-  return new ApiError(Number(status) < 500 ? 'REFUSED' : 'NO_ANSWER', `A proxy answered with the HTTP status ${status}, in the place of the node.`)
+  return new ApiError(
+    Number(status) < 500 ? 'REFUSED' : 'NO_ANSWER',
+    `A proxy answered with the HTTP status ${status}, in the place of the node.`,
+  )
 }
