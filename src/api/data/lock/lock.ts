@@ -276,7 +276,7 @@ export async function openLease(
   })
 }
 
-export function lockState({ codec }: LockParts, { holders, waiters, ...status }: LockStatus): LockState {
+export function lockState({ codec }: LockParts, { name, holders, waiting, waiters }: LockStatus): LockState {
   const decoded = <Claim extends { readonly value: Uint8Array }>(claim: Claim) => {
     try {
       const value = codec.decode(claim.value)
@@ -286,7 +286,7 @@ export function lockState({ codec }: LockParts, { holders, waiters, ...status }:
       return unreadable({ ...claim }, error)
     }
   }
-  return { ...status, holders: holders.map(decoded), ...(waiters && { waiters: waiters.map(decoded) }) }
+  return { name, holders: holders.map(decoded), waiting, ...(waiters && { waiters: waiters.map(decoded) }) }
 }
 
 export class HeldLock implements Lock {
