@@ -69,6 +69,18 @@ describe.skipIf(Postgres.programs() === undefined)('feeds in PostgreSQL (skipped
     )
   })
 
+  test('a new feed of an empty map has no keys left to send', async () => {
+    const [troupe, sql] = [await schemas.open(), await schemas.session()]
+    await troupe.map(defineMap('stock', { feed: { to: changes, existing: true } })).get('a')
+    await sql("SELECT @.feed_existing('stock')")
+    expect(await sql('SELECT count(next_key)::int FROM @.feeds')).toBe(0)
+  })
+
+  test('the state of a malformed entity is its whole record', async () => {
+    const [, sql] = [await schemas.open(), await schemas.session()]
+    expect(await sql("SELECT encode(@.state_of(decode('1001', 'hex')), 'hex')")).toBe('1001')
+  })
+
   test('the end of a lease is a deletion, and a map with `sharding` has a feed too', async () => {
     const troupe = await schemas.open()
     const ranged = defineMap<number>('ranged', { sharding: 'range', feed: changes })

@@ -67,6 +67,13 @@ describe.skipIf(Postgres.programs() === undefined)(
       await endAll()
     })
 
+    test("a feed that Troupe's engine cannot have refuses the migration before it has begun", async () => {
+      const { source, target, before } = await pair('postgres', 'troupe')
+      await before.map(defineMap('events', { sharding: 'range', feed: news })).set('a', 1)
+      expect(await migrate(source.url, target.url)).toEqual([expect.any(Number), having('cannot have a `feed`')])
+      await (await target.open()).map(users).set('ann', 1)
+    })
+
     describe.each<[Kind, Kind]>([
       ['troupe', 'postgres'],
       ['postgres', 'troupe'],

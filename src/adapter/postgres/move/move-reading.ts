@@ -44,7 +44,7 @@ const pagesIf = (condition: string): KeyPages =>
 const [KEYS, FED_KEYS] = [pagesIf(IS_KEPT), pagesIf('true')]
 const FIND = reading(`SELECT g.at::int, e.* FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY g(map, key, at),
   LATERAL (SELECT ${KEY_COLUMNS} FROM @.entries e
-    WHERE e.map = g.map AND e.key = @.stored_key(g.map, g.key) AND (${IS_KEPT} OR g.map = ANY ($3)) OFFSET 0) e`)
+    WHERE e.map = g.map AND e.key = @.stored_key(g.map, g.key) AND (${IS_KEPT} OR g.map IN (SELECT map FROM @.feeds)) OFFSET 0) e`)
 
 const CHANGES = reading(`SELECT * FROM @.changes_since($1, ${PAGE_ROWS})`)
 
@@ -105,8 +105,7 @@ export async function* keysOf(database: Database, map: string, call: CallOptions
 }
 
 export async function findKeys(database: Database, places: readonly Place[], call: CallOptions): Promise<MovedKey[]> {
-  const fed = (await listFeeds(database, call)).map(({ name }) => name)
-  const asked = [places.map(({ map }) => map), bytesArray(places.map(({ key }) => bytesOf(key))), fed]
+  const asked = [places.map(({ map }) => map), bytesArray(places.map(({ key }) => bytesOf(key)))]
   const rows = await database.query<KeyRow & { at: number }>(call, FIND, asked)
   const found = new Map(rows.map((row) => [row.at - 1, row]))
   return places.map((place, at) => movedKey(database, place, found.get(at)))

@@ -29,8 +29,11 @@ export async function setFeed(
   const to = feed?.to
   await (to?.kind === 'topic' ? definedTopics.begin(to) : to && defined.define(to))
   await database.query(options, SET, feedValues(map, feed))
-  const wake = (): void => notifier.notify(to?.kind === 'queue' ? topicOf('queue', to.name) : FED)
-  notifier.follow(topicOf('map', map), to && wake)
+  notifier.follow(topicOf('map', map), to && (() => notifier.notify(noticeOf(to.kind, to.name))))
+}
+
+function noticeOf(kind: FedMap['kind'], target: string): string {
+  return kind === 'queue' ? topicOf('queue', target) : FED
 }
 
 export function feedValues(map: string, feed: MapFeed | undefined): Values {
@@ -58,7 +61,7 @@ export async function sendExisting({ database, notifier }: PostgresParts): Promi
   for (const { name, kind, target } of (await listFeeds(database, {})).filter(({ isBusy }) => isBusy)) {
     // A feed that fails must not hold up the others.
     if ((await database.attempt(EXISTING, [name], database.calls.closing).catch(() => [])).length === 0) continue
-    notifier.notify(kind === 'queue' ? topicOf('queue', target) : FED)
+    notifier.notify(noticeOf(kind, target))
     hasMoved = true
   }
   return hasMoved

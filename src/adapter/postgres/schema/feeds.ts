@@ -75,6 +75,7 @@ BEGIN
     at := at + 4 + @.word(stored, at);
   END LOOP;
   RETURN nullif(state, '');
+EXCEPTION WHEN data_exception THEN RETURN stored;
 END $$;
 
 -- Sends the changes of locked keys, before they are stored. One map may stand for all keys. A key without a value is
@@ -153,7 +154,7 @@ DECLARE
   page bytea[] := ARRAY(SELECT key FROM @.entries WHERE map = in_map AND key >= own.next_key ORDER BY key LIMIT greatest(size, 0));
 BEGIN
   IF size <= 0 THEN RETURN false; END IF;
-  PERFORM @.lock_keys(ARRAY[in_map], page);
+  PERFORM @.lock_keys(ARRAY[in_map], page) WHERE cardinality(page) > 0;
   PERFORM FROM @.feeds WHERE map = in_map AND since = own.since AND next_key = own.next_key FOR UPDATE;
   IF NOT FOUND THEN RETURN false; END IF;
   PERFORM @.feed(ARRAY[in_map], array_agg(key), array_agg(value), 0, NULL) FROM unnest(page) item, LATERAL (

@@ -101,11 +101,16 @@ export class Gate {
     // After a lasting error, the driver or its login lacks the means. Or the calls will fail in the same way.
     const hidden = await retry(this.#ports, policy, closed, () => this.#hidden(timeout)).catch(() => [])
     const [feed, { name }] = [this.#feed, this.#map]
+    const store = async (wanted: NonNullable<Feeding['feed']>): Promise<void> => {
+      // The feed would send the copies.
+      if (wanted !== false && this.#ports.driver.maps.setFeed !== undefined) await this.#refuseFilling(timeout)
+      await storeFeed(this.#ports, name, wanted, CALL)
+    }
     try {
       closed.throwIfAborted()
       if (hidden.length > 0)
         throw new TroupeError('CONVERTED', hidingText(this.#map, hidden), { details: { map: name } })
-      if (feed !== undefined) await retry(this.#ports, policy, closed, () => storeFeed(this.#ports, name, feed, CALL))
+      if (feed !== undefined) await retry(this.#ports, policy, closed, () => store(feed))
     } catch (error) {
       this.#line = undefined
       throw error
@@ -114,25 +119,30 @@ export class Gate {
 
   async #hidden(timeout: Millis): Promise<readonly MapIdentity[]> {
     const map = this.#map
-    const { driver, opener, lists } = this.#ports
+    const { driver, lists } = this.#ports
     const isFilled =
       map.kind === 'eventual'
         ? (await driver.eventualMaps.list(CALL)).some(({ name }) => name === map.name)
         : map.kind === 'strong' && (await hasKeys(driver.maps, map.name, timeout).catch(() => false))
     if (isFilled || (await this.#others(timeout, lists)).length === 0) return []
-    const entryOf = async <Value>(topic: 'accepted' | 'converting'): Promise<Value | undefined> => {
-      const read = (options: object): Promise<{ readonly value: Value } | undefined> =>
-        catalogueOf<Value>(opener).get(entryKey(topic, map.name), options)
-      return (await read({ timeout }).catch(() => read({ ...CALL, read: 'local' })))?.value
-    }
-    const [accepted = [], converting] = await Promise.all([
-      entryOf<readonly MapIdentity[]>('accepted'),
-      entryOf<Converting>('converting'),
+    const [accepted = []] = await Promise.all([
+      this.#entryOf<readonly MapIdentity[]>('accepted', timeout),
+      this.#refuseFilling(timeout),
     ])
-    if (converting !== undefined && isSameMap(converting.to, map))
-      throw new TroupeError('TIMEOUT', `the keys of ${mapWords(map)} are being converted: see \`troupe doctor\``)
     // Look again, because a conversion may have ended in the meantime.
     return hiddenBy(map, await this.#others(timeout), accepted)
+  }
+
+  async #refuseFilling(timeout: Millis): Promise<void> {
+    const converting = await this.#entryOf<Converting>('converting', timeout)
+    if (converting !== undefined && isSameMap(converting.to, this.#map))
+      throw new TroupeError('TIMEOUT', `the keys of ${mapWords(this.#map)} are being converted: see \`troupe doctor\``)
+  }
+
+  async #entryOf<Value>(topic: 'accepted' | 'converting', timeout: Millis): Promise<Value | undefined> {
+    const read = (options: object): Promise<{ readonly value: Value } | undefined> =>
+      catalogueOf<Value>(this.#ports.opener).get(entryKey(topic, this.#map.name), options)
+    return (await read({ timeout }).catch(() => read({ ...CALL, read: 'local' })))?.value
   }
 
   /** Lists the namesakes that have keys; none if this map has keys too. */

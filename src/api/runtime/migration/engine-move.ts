@@ -149,9 +149,9 @@ export class EngineMove {
 
   async #dropAll(): Promise<void> {
     const { target, call } = this.#ports
+    await this.#dropFeedsQueuesAndLocks()
     const maps = (await target.driver.maps.list?.(call)) ?? []
     await this.#load([...drops('map', maps), ...drops('topic', await target.driver.topicAdmin.topics(call))])
-    await this.#dropQueues()
   }
 
   /** The data differs, too, if another run has changed it. */
@@ -207,7 +207,7 @@ export class EngineMove {
       })
       await this.#target.set('filling', { isUnchecked: undefined })
     }
-    await this.#dropQueues()
+    await this.#dropFeedsQueuesAndLocks()
   }
 
   async #checkEmpty(): Promise<void> {
@@ -221,7 +221,7 @@ export class EngineMove {
     )
   }
 
-  async #dropQueues(): Promise<void> {
+  async #dropFeedsQueuesAndLocks(): Promise<void> {
     const { target, call } = this.#ports
     const feeds = ((await target.driver.maps.feeds?.(call)) ?? []).map(
       ({ name: map }) => ({ type: 'feed', map, feed: undefined }) as const,

@@ -1,9 +1,10 @@
 /** Finds out what a migration of a whole engine would move, and what its target cannot keep. */
 
 import { TroupeError } from '../../../base/error.ts'
+import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { CallOptions, MapSize, MovedItem } from '../../../contract/contract.ts'
 import { isCatalogue } from '../../../contract/convention/catalogue.ts'
-import { movedFeed } from '../../data/map/feed.ts'
+import { movedFeed, noFeed } from '../../data/map/feed.ts'
 import { hasFacet, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
 
 export interface Plan {
@@ -32,7 +33,9 @@ export async function planOf({ source, target, call }: MigrationPorts): Promise<
       `${target.label} cannot keep every value: migrate into a schema without \`codec\``,
     )
   await refuseConversions(source, call)
-  await feedsOf(source, call)
+  const ranged = (await feedsOf(source, call)).find(({ map }) => isRanged(map))
+  if (ranged !== undefined && target.driver.name === 'native')
+    throw noFeed(`on Troupe's engine, the map '${ranged.map}' with \`sharding\``, 'remove it with `feed: false`')
   const [eventual, paxos] = await Promise.all([
     leaderless(source, 'eventualMaps', call),
     leaderless(source, 'registers', call),

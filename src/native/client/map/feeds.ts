@@ -7,10 +7,10 @@ import { isRanged } from '../../../base/key/ranged-name.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, FedMap, MapFeed } from '../../../contract/contract.ts'
 import { ANSWER_HEAD_BYTES } from '../../format/command/command.ts'
-import { FEED_COMMAND, FEEDS_QUERY, kindOfTarget, readRoute, writeRoute } from '../../format/command/feed.ts'
+import { FEED_COMMAND, FEED_STEP, FEEDS_QUERY, kindOfTarget, readRoute, writeRoute } from '../../format/command/feed.ts'
 import { LEVEL_0_6 } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
-import { ASK, commandVerb, type Done } from '../route/body.ts'
+import { ASK, commandVerb } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
 
 const FEED = commandVerb(FEED_COMMAND)
@@ -20,37 +20,62 @@ export interface FeedTargets {
   prepareTarget(target: MapFeed['to'], options: CallOptions): Promise<void>
 }
 
+interface FeedPorts {
+  readonly router: Router
+  readonly targets: () => FeedTargets
+  /** The maps whose feed this driver has begun to remove. It may be left only in a shard that is down. */
+  readonly removing: Set<string>
+}
+
+/** A change needs all shards. Those with a majority can tell that there is none: see decision 162. */
 export async function setFeed(
-  { router, targets }: { readonly router: Router; readonly targets: () => FeedTargets },
+  { router, targets, removing }: FeedPorts,
   map: string,
   feed: MapFeed | undefined,
   options: CallOptions,
 ): Promise<void> {
   const shards = await router.whenReady(options)
-  const { encode } = feedPart(map, feed, shards.length)
-  // A shard without a majority must not hold up a program whose feed is as the other shards have it.
-  const up = shards.filter((shard) => !router.isDown(shard))
+  const partOf = (step: keyof typeof FEED_STEP): Part => feedPart(map, feed, shards.length, FEED_STEP[step])
+  const announce = partOf('announce')
+  const up = shards.every((shard) => router.isDown(shard)) ? shards : shards.filter((shard) => !router.isDown(shard))
+  const tell = async (all: readonly number[], { encode }: Part): Promise<boolean> => {
+    const asked = all.map((shard) => router.ask(FEED, shard, options, encode))
+    const told = await allEnded(asked).catch((error: unknown) => Promise.reject(explained(error, feed)))
+    if (told.some(({ status }) => status === 'waiting'))
+      throw new TroupeError(
+        'TIMEOUT',
+        `the feed of the map '${map}' still sends a \`clear\`: let its target take the records`,
+      )
+    return told.every(({ status }) => status === 'duplicate')
+  }
   if (feed !== undefined) await targets().prepareTarget(feed.to, options)
   // A removal must not make an empty cluster look used, nor fail in one that cannot have feeds yet.
-  else if (!(await listFeeds(router, options, up)).some(({ name }) => name === map)) return
-  const tell = (all: readonly number[]): Promise<Done[]> =>
-    allEnded(all.map((shard) => router.ask(FEED, shard, options, encode)))
-  const tellAll = async (): Promise<void> => {
-    const told = await tell(up)
-    const rest = tell(shards.filter((shard) => !up.includes(shard)))
-    if (told.length > 0 && told.every(({ status }) => status === 'duplicate')) rest.catch(() => {})
-    else await rest
-  }
-  await tellAll().catch((error: unknown) => {
-    if (isTroupeError(error, 'FULL'))
-      throw new TroupeError('TOO_LARGE', 'the cluster has reached its limit of feeds: remove one with `feed: false`')
-    if (!isTroupeError(error, 'CONFLICT')) throw error
-    throw new TroupeError('MIGRATED', `'${feed?.to.name}' is in a migration, or has moved: name another target`)
-  })
+  if (!feed && !removing.has(map) && !(await listFeeds(router, options, up)).some(({ name }) => name === map)) return
+  if (!feed) removing.add(map)
+  if (await tell(up, announce)) return
+  await tell(
+    shards.filter((shard) => !up.includes(shard)),
+    announce,
+  )
+  await tell(shards, partOf('change'))
+  await tell(shards, partOf('settle'))
+  removing.delete(map)
+}
+
+function explained(error: unknown, feed: MapFeed | undefined): unknown {
+  if (isTroupeError(error, 'FULL'))
+    return new TroupeError('TOO_LARGE', 'the cluster has reached its limit of feeds: remove one with `feed: false`')
+  if (!isTroupeError(error, 'CONFLICT')) return error
+  return new TroupeError('MIGRATED', `'${feed?.to.name}' is in a migration, or has moved: name another target`)
 }
 
 /** Returns the command for each hash shard. */
-export function feedPart(map: string, feed: MapFeed | undefined, shards: number): Part {
+export function feedPart(
+  map: string,
+  feed: MapFeed | undefined,
+  shards: number,
+  step: number = FEED_STEP.settle,
+): Part {
   if (feed !== undefined && isRanged(map)) {
     const rule = `the map '${map}' cannot have a feed on Troupe's engine, because its keys move between shards`
     throw new TroupeError('UNSUPPORTED', `${rule}: leave out \`sharding\`, or remove the feed`)
@@ -58,6 +83,7 @@ export function feedPart(map: string, feed: MapFeed | undefined, shards: number)
   const partitions = feed?.to.kind === 'topic' ? feed.to.rules.partitions : 0
   const encode: Part['encode'] = (writer) => {
     writer.text(map)
+    writer.u8(step)
     if (feed !== undefined) writeRoute(writer, { ...feed, target: feed.to.name, shards, partitions })
   }
   return { kind: FEED_COMMAND, encode }

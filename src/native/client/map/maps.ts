@@ -91,6 +91,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   readonly #ranged: RangedMaps
   readonly #writeFenced: FencedWriter
   readonly #targets: (() => FeedTargets) | undefined
+  readonly #removing = new Set<string>()
 
   /** @param targets only `setFeed` needs them */
   constructor(router: Router, writeFenced: FencedWriter, targets?: () => FeedTargets) {
@@ -173,12 +174,8 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 
   setFeed(map: string, feed: MapFeed | undefined, options: CallOptions): Promise<void> {
-    return setFeed(
-      { router: this.#router, targets: required(this.#targets, 'the targets of feeds') },
-      map,
-      feed,
-      options,
-    )
+    const targets = required(this.#targets, 'the targets of feeds')
+    return setFeed({ router: this.#router, targets, removing: this.#removing }, map, feed, options)
   }
 
   feeds(options: CallOptions): Promise<readonly FedMap[]> {

@@ -5,10 +5,14 @@ import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
 import { PARTITIONS_LIMIT } from './topic.ts'
 
 /**
- * `[map text]` removes the feed of a map, and `[map text, route]` sets it. Each hash shard gets the command. `full` above
- * the limit of feeds, `conflict` if a migration has marked the target, and `duplicate` if the map had a feed to it.
+ * `[map text, step u8]` removes the feed of a map, and `[map text, step u8, route]` sets it. Each hash shard gets the command.
+ * `full` above the limit of feeds, `conflict` if a migration has marked the target, and `waiting` while the former target
+ * lacks deletions of a `clear`.
  */
 export const FEED_COMMAND = 56
+
+/** All shards finish a step before any gets the next. `announce` changes no feed, and answers `duplicate` for a settled one. */
+export const FEED_STEP = { announce: 0, change: 1, settle: 2 } as const
 
 /** `[after text]` → `[ok u8, 0 u53, (map text, route, busy u8) …]`, in the order of the maps. An empty page is the last one. */
 export const FEEDS_QUERY = 56

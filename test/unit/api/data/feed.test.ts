@@ -120,6 +120,23 @@ test('a conversion moves the feed, sends no copies, and refuses keys that would 
   expect((await read(troupe, 3)).map(([, , value]) => value)).toEqual([1, 2, 3])
 })
 
+test('a new definition with a feed that is opened during its conversion sends no copies', {
+  tags: 'long',
+}, async () => {
+  await using troupe = await open({ logLevel: 'error' })
+  const [stock, placed] = [
+    defineMap('stock', { feed: changes }),
+    defineMap('stock', { placement: 'shop', feed: changes }),
+  ]
+  await troupe.map(defineMap('stock')).setMany(Array.from({ length: 5000 }, (_, at) => [`k${at}`, 1]))
+  await troupe.map(stock).get('tea')
+  await troupe.cluster.convert(stock, defineMap('stock', { placement: 'shop' }), {
+    onProgress: ({ phase }) => void (phase === 'copying' && troupe.map(placed).get('tea', { timeout: '1m' })),
+  })
+  await troupe.map(placed).set('tea', 3, { timeout: '1m' })
+  expect((await read(troupe, 1)).slice(0, 2)).toEqual([['set', 'tea', 3]])
+})
+
 test("on Troupe's engine, a map with `sharding` cannot have a feed", { tags: 'long' }, async () => {
   await using troupe = await open({ logger: { debug() {}, info() {}, warn() {}, error() {} } })
   for (const sharding of ['range', 'directory', 'hash-range'] as const) {

@@ -7,7 +7,7 @@
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
-import { anonymousCommand } from '../../../format/command/command.ts'
+import { anonymousCommand, STATUS } from '../../../format/command/command.ts'
 import { encodeLease, encodeLeaseRemaining, LEASE_COMMAND } from '../../../format/command/lease.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { LeaseView } from '../../machine/table/leader-view.ts'
@@ -197,13 +197,14 @@ export class LeaseKeeper {
       return
     }
     const command = anonymousCommand(LEASE_COMMAND.leaseExpire, (writer) => encodeLease(writer, kept.id))
-    const target = { reply: (_id: number, status: number): void => this.#expired(kept, status) }
-    this.#ports.propose(target, 0, command)
+    const reply: ReplyTarget['reply'] = (_id, status, bytes) =>
+      this.#expired(kept, status === REPLY.answered && bytes[0] !== STATUS.overloaded)
+    this.#ports.propose({ reply }, 0, command)
   }
 
-  #expired(kept: Kept, status: number): void {
+  #expired(kept: Kept, hasEnded: boolean): void {
     if (this.#kept.get(kept.id) !== kept) return
-    if (status === REPLY.answered) {
+    if (hasEnded) {
       this.#kept.delete(kept.id)
       return
     }

@@ -15,7 +15,14 @@ import {
 import { partitionOf } from '../../../../contract/convention/topic.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { COMMAND, COMMAND_HEAD_BYTES, expectEnd, readCondition, STATUS } from '../../../format/command/command.ts'
-import { FEED_IS_FULL, type FeedRoute, kindOfTarget, readRoute, writeRoute } from '../../../format/command/feed.ts'
+import {
+  FEED_IS_FULL,
+  FEED_STEP,
+  type FeedRoute,
+  kindOfTarget,
+  readRoute,
+  writeRoute,
+} from '../../../format/command/feed.ts'
 import { encodeSend, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { encodePublish, TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import type { Part } from '../../../format/command/transaction.ts'
@@ -57,6 +64,8 @@ export interface FeedPorts {
   /** The partitions of a topic that has rules. They differ from those of a feed after the topic was made anew. */
   partitionsOf(topic: string): number | undefined
   isSingle(queue: string): boolean
+  /** Whether a migration fills the engine. Its items are no changes. */
+  isFilling(): boolean
   isMigrating(kind: 'queue' | 'topic', name: string): boolean
 }
 
@@ -71,6 +80,8 @@ interface Feed {
   readonly route: FeedRoute
   readonly sharding: HashSharding
   unsent: Unsent | undefined
+  /** Whether all shards have this feed. */
+  isSettled: boolean
 }
 
 interface Maps {
@@ -177,10 +188,10 @@ export class FeedTable implements Table {
     this.#send(feed, key, changeOfRemoval(feed.route.isOfEntities, shown, table.valueOf(record)))
   }
 
-  /** Hides all keys of a map, and removes them as fast as its target takes them. Returns false if it has no feed. */
+  /** Hides all keys of a map, and removes them as fast as its target takes them. Returns false if it sends none. */
   clears(map: string, time: LeaderMicros): boolean {
     const feed = this.#feeds.get(map)
-    if (feed === undefined) return false
+    if (feed === undefined || this.#ports.isFilling()) return false
     this.#begin(map, feed, { from: '', revision: this.#maps.revision, isCleared: true })
     this.#sendUnsent(map, feed, time)
     this.#plan(time)
@@ -188,18 +199,24 @@ export class FeedTable implements Table {
   }
 
   run({ reader, end, time, outcome }: Task): void {
-    const map = reader.text(KEY_LIMIT_BYTES)
+    const [map, step] = [reader.text(KEY_LIMIT_BYTES), reader.u8()]
     const route = reader.at < end ? readRoute(reader) : undefined
     expectEnd(reader, end)
     const former = this.#feeds.get(map)
     const isSame = route && former?.route.target === route.target && kindOfTarget(former.route) === kindOfTarget(route)
-    setOutcome(outcome, isSame ? STATUS.duplicate : STATUS.ok)
+    setOutcome(outcome, STATUS.ok)
     if (route && this.#ports.isMigrating(kindOfTarget(route), route.target)) setOutcome(outcome, STATUS.conflict)
     else if (route && !former && this.#feeds.size >= this.#ports.limit) setOutcome(outcome, STATUS.full)
-    else {
-      while (!isSame && former?.unsent?.isCleared === true) this.#sendUnsent(map, former, time, true)
+    else if (!isSame && former?.unsent?.isCleared === true) setOutcome(outcome, STATUS.waiting)
+    else if (step !== FEED_STEP.announce) {
       const first = route?.existing ? { from: '', revision: this.#maps.revision, isCleared: false } : undefined
-      this.#set(map, route, isSame ? former?.unsent : first)
+      this.#set(map, route, isSame ? former?.unsent : first, step === FEED_STEP.settle)
+    } else if (former !== undefined) {
+      former.isSettled &&=
+        isSame === true &&
+        former.route.partitions === route.partitions &&
+        former.route.isOfEntities === route.isOfEntities
+      if (former.isSettled) setOutcome(outcome, STATUS.duplicate)
     }
     this.#plan(time)
   }
@@ -232,11 +249,12 @@ export class FeedTable implements Table {
   }
 
   freeze(): FrozenTable {
-    const sections = this.#sorted().map(([map, { route, unsent }]) => {
+    const sections = this.#sorted().map(([map, { route, unsent, isSettled }]) => {
       const writer = new ByteWriter(64)
       writer.u8(VERSION)
       writer.text(map)
       writeRoute(writer, route)
+      writer.u8(Number(isSettled))
       if (unsent !== undefined) {
         writer.text(unsent.from)
         writer.u53(unsent.revision)
@@ -250,13 +268,13 @@ export class FeedTable implements Table {
 
   load(section: ByteReader): void {
     expectVersion('feeds', section.u8(), VERSION)
-    const [map, route] = [section.text(KEY_LIMIT_BYTES), readRoute(section)]
+    const [map, route, isSettled] = [section.text(KEY_LIMIT_BYTES), readRoute(section), section.u8() === 1]
     const unsent =
       section.remaining > 0
         ? { from: section.text(KEY_LIMIT_BYTES), revision: section.u53(), isCleared: section.u8() === 1 }
         : undefined
     if (unsent !== undefined) this.dueAt = section.u53()
-    this.#set(map, route, unsent)
+    this.#set(map, route, unsent, isSettled)
   }
 
   #plan(time: LeaderMicros): void {
@@ -267,8 +285,8 @@ export class FeedTable implements Table {
     return [...this.#feeds].sort(([one], [other]) => compareKeys(one, other))
   }
 
-  #set(map: string, route: FeedRoute | undefined, unsent: Unsent | undefined): void {
-    const feed = route && { route, sharding: new HashSharding(route.shards), unsent }
+  #set(map: string, route: FeedRoute | undefined, unsent: Unsent | undefined, isSettled: boolean): void {
+    const feed = route && { route, sharding: new HashSharding(route.shards), unsent, isSettled }
     if (feed === undefined) this.#feeds.delete(map)
     else this.#begin(map, feed, unsent)
     this.#targets = new Set(this.#feeds.values().map((each) => each.route.target))
@@ -282,13 +300,13 @@ export class FeedTable implements Table {
   }
 
   /** Sends the next unsent keys. They leave half of each lane to new changes. Returns false if none fits. */
-  #sendUnsent(map: string, feed: Feed, time: LeaderMicros, isUrgent = false): boolean {
+  #sendUnsent(map: string, feed: Feed, time: LeaderMicros): boolean {
     const [{ unsent }, table] = [feed, this.#maps.tableNamed(map)]
     if (unsent === undefined) return false
     const records = table === undefined ? [] : recordsFrom(table, unsent.from, KEYS_AT_ONCE + 1)
     for (const [at, record] of records.entries()) {
       unsent.from = textOf(spanOf(table?.keyOf(record) ?? NO_BYTES))
-      if (at === KEYS_AT_ONCE || (!isUrgent && this.#fullSince(feed, unsent.from, 2) !== undefined)) return at > 0
+      if (at === KEYS_AT_ONCE || this.#fullSince(feed, unsent.from, 2) !== undefined) return at > 0
       if (table === undefined || table.revisionOf(record) > unsent.revision) continue
       if (unsent.isCleared) this.#maps.removeCleared(map, record, time)
       else this.#send(feed, unsent.from, changeOfWrite(feed.route.isOfEntities, table.valueOf(record)))
@@ -311,7 +329,7 @@ export class FeedTable implements Table {
   }
 
   #send(feed: Feed, key: string, change: FedChange | undefined): void {
-    if (change === undefined) return
+    if (change === undefined || this.#ports.isFilling()) return
     const { target } = feed.route
     const partition = this.#partitionOf(feed, key)
     const [headers, payload] = [{ [CHANGE_HEADER]: change.kind }, change.value]

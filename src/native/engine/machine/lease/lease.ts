@@ -1,7 +1,7 @@
 /** The leases of a shard, and what depends on them: locks, places in queues, and attached keys. */
 
 import { assert, required } from '../../../../base/assert.ts'
-import { type ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { isRanged } from '../../../../base/key/ranged-name.ts'
 import { KEY_LIMIT_BYTES, LOCK_DELAY_LIMIT_MS, LOCK_VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
@@ -59,6 +59,8 @@ export class LeaseTable implements Table, LeaseView {
   readonly #attached: Map<string, Lease> = new Map()
   readonly #fences: Fences
   readonly ephemeral: Set<number> = new Set()
+  /** Whether a migration is about to move the leased keys of a map. The new engine then sends their end to its feed. */
+  keepsKeys: (map: string) => boolean = () => false
   #claims = 0
   #waiting = 0
   #dueAt: LeaderMicros = Number.POSITIVE_INFINITY
@@ -163,7 +165,8 @@ export class LeaseTable implements Table, LeaseView {
 
   run(task: Task): void {
     const { kind } = task
-    if (kind === LEASE_COMMAND.grant) this.#grant(task)
+    if (this.#mustStay(task)) setOutcome(task.outcome, STATUS.overloaded)
+    else if (kind === LEASE_COMMAND.grant) this.#grant(task)
     else if (kind === LEASE_COMMAND.acquire) this.#acquire(task)
     else if (kind === LEASE_COMMAND.leaseExpire) this.#end(task, true)
     else if (kind === LEASE_COMMAND.ephemeral) this.#markEphemeral(task)
@@ -293,6 +296,12 @@ export class LeaseTable implements Table, LeaseView {
     }
     expectEnd(reader, end)
     setOutcome(outcome, STATUS.ok)
+  }
+
+  #mustStay({ kind, reader: { bytes, at, end } }: Task): boolean {
+    if (kind !== LEASE_COMMAND.revoke && kind !== LEASE_COMMAND.leaseExpire) return false
+    const keys = this.#leases.get(readLease(new ByteReader(bytes, at, end)))?.keys
+    return keys?.values().some(({ map }) => this.keepsKeys(map)) === true
   }
 
   #end(task: Task, expired: boolean): Outcome {

@@ -108,6 +108,7 @@ export class Tables implements LeaderView {
       keyValue.feeds,
     ]
     this.#connectFeeds(limits.feeds)
+    this.leases.keepsKeys = (map) => this.migration.engine?.state === 'frozen' && keyValue.feeds.has(map)
     this.queues.isBarred = this.schedules.isBarred = (queue) => this.migration.ownBar('queue', queue) !== undefined
     keyValue.keyChanged = (map, key) => {
       if (this.level >= SINCE.detachedKeys) this.leases.keyChanged(map, key)
@@ -126,10 +127,8 @@ export class Tables implements LeaderView {
     keyValue.feeds.ports = {
       limit,
       outbox,
-      emit: (lane, part) => {
-        // The items of a migration are no changes.
-        if (migration.engine?.state !== 'filling') outbox.gather(lane, part, this.level)
-      },
+      emit: (lane, part) => outbox.gather(lane, part, this.level),
+      isFilling: () => migration.engine?.state === 'filling',
       partitionsOf: (topic) => this.topics.partitionsOf(topic),
       isSingle: (queue) => this.queues.isSingle(queue),
       isMigrating: (kind, name) => migration.engine === undefined && migration.ownBar(kind, name) !== undefined,

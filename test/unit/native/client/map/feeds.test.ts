@@ -1,24 +1,58 @@
 import { expect, test } from 'vitest'
+import type { ByteWriter } from '../../../../../src/base/binary/bytes.ts'
+import { TroupeError } from '../../../../../src/base/error.ts'
+import type { MapFeed } from '../../../../../src/contract/contract.ts'
 import { setFeed } from '../../../../../src/native/client/map/feeds.ts'
 import type { Router } from '../../../../../src/native/client/route/router.ts'
+import { Shard } from '../../../../../src/native/engine/machine/shard/shard.ts'
+import { FEED_COMMAND, FEEDS_QUERY } from '../../../../../src/native/format/command/feed.ts'
+import { LEVEL } from '../../../../../src/native/format/command/level.ts'
+import { applyEntry, batchOf, bytes, command } from '../../engine/machine/operations.ts'
 
 const FEED = { to: { kind: 'queue', name: 'jobs', rules: undefined }, existing: false, isOfEntities: false } as const
 
-test.each([
-  ['duplicate', true],
-  ['ok', false],
-])('while a shard is down and the others answer %s, a feed counts as set: %s', async (status, isSet) => {
-  const asked: number[] = []
-  const router = {
-    whenReady: async () => [0, 1, 2],
-    isDown: (shard: number) => shard === 1,
-    ask: (_: unknown, shard: number) =>
-      new Promise((resolve) => asked.push(shard) && shard !== 1 && resolve({ status })),
-  } as unknown as Router
-  let hasEnded = false
-  void setFeed({ router, targets: () => ({ prepareTarget: async () => {} }) }, 'stock', FEED, {}).then(() => {
-    hasEnded = true
-  })
-  for (let turn = 0; turn < 100; turn++) await Promise.resolve()
-  expect([hasEnded, asked.toSorted((one, other) => one - other)]).toEqual([isSet, [0, 1, 2]])
+/** Three shards. The second one loses its majority after `left` commands. */
+function cluster() {
+  const shards = [new Shard(), new Shard(), new Shard()]
+  const second = { left: Number.POSITIVE_INFINITY }
+  const isDown = (number: number): boolean => number === 1 && second.left <= 0
+  const ask = async (_verb: unknown, number: number, _options: unknown, encode: (writer: ByteWriter) => void) => {
+    const [shard, body] = [shards[number] as Shard, bytes(encode)]
+    if (isDown(number)) throw new TroupeError('TIMEOUT', 'no majority')
+    if (body[0] === FEEDS_QUERY) return shard.query(body).slice()
+    if (number === 1) second.left--
+    return applyEntry(shard, batchOf(1, [command(FEED_COMMAND, encode)], LEVEL))[0]
+  }
+  const router = { whenReady: async () => [0, 1, 2], isDown, ask } as unknown as Router
+  const ports = { router, targets: () => ({ prepareTarget: async () => {} }), removing: new Set<string>() }
+  const set = (feed?: MapFeed): Promise<boolean> =>
+    setFeed(ports, 'stock', feed, {}).then(
+      () => true,
+      () => false,
+    )
+  return { second, set }
+}
+
+test.each([0, 1, 2])('no attempt sets a new feed while a shard is down after %i commands', async (left) => {
+  const { second, set } = cluster()
+  second.left = left
+  // After two commands, the shard has the feed, and the others have learnt that.
+  expect([await set(FEED), await set(FEED)]).toEqual([false, left === 2])
+  second.left = 9
+  expect(await set(FEED)).toBe(true)
+})
+
+test('a shard that is down holds up neither a feed that all have, nor the removal of one that none has', async () => {
+  const { second, set } = cluster()
+  second.left = 0
+  expect(await set()).toBe(true)
+  second.left = 3
+  expect([await set(FEED), await set(FEED)]).toEqual([true, true])
+})
+
+test.each([0, 1])('no attempt removes a feed while a shard is down after %i commands', async (left) => {
+  const { second, set } = cluster()
+  await set(FEED)
+  second.left = left
+  expect([await set(), await set(), await set(FEED)]).toEqual([false, false, false])
 })

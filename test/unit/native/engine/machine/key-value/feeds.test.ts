@@ -2,20 +2,26 @@ import { expect, test } from 'vitest'
 import { defineTopic } from '../../../../../../src/entry/index.ts'
 import { encodeRelayed } from '../../../../../../src/native/engine/machine/shard/outbox.ts'
 import { SHARD_LIMITS, Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
-import { FEED_COMMAND, writeRoute } from '../../../../../../src/native/format/command/feed.ts'
+import { FEED_COMMAND, FEED_STEP, writeRoute } from '../../../../../../src/native/format/command/feed.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { markingCommand } from '../../../../../../src/native/format/command/migration.ts'
 import { encodeTopicConfigure, TOPIC_COMMAND, TOPIC_QUERY } from '../../../../../../src/native/format/command/topic.ts'
 import { emitPart } from '../../../../../../src/native/format/command/transaction.ts'
-import { part, together } from '../lease/operations.ts'
+import { attaching, expiring, granting, part, revoking, together } from '../lease/operations.ts'
 import { applyEntry, batchOf, bytes, clearing, command, contents, deleting, setting } from '../operations.ts'
 
 const LIMITS = { ...SHARD_LIMITS, pendingBytes: 32_000 }
 const KEYS = Array.from({ length: 900 }, (_, at) => `k${1000 + at}`)
 const LANE = { shard: 0, name: 'changes' }
-const feeding = command(FEED_COMMAND, (writer) => {
-  writer.text('m')
-  writeRoute(writer, { target: LANE.name, shards: 1, partitions: 1, isOfEntities: false, existing: false })
-})
+const feedStep = (step: number, target?: string) =>
+  command(FEED_COMMAND, (writer) => {
+    writer.text('m')
+    writer.u8(step)
+    if (target) writeRoute(writer, { target, shards: 1, partitions: 1, isOfEntities: false, existing: false })
+  })
+const feeding = feedStep(FEED_STEP.settle, LANE.name)
+const marking = (state: 'open' | 'frozen', step: number) =>
+  markingCommand({ subjects: ['engine'], mark: { state, step, other: '', note: '' } })
 const run = (shard: Shard, time: number, ...commands: Uint8Array[]) => applyEntry(shard, batchOf(time, commands, LEVEL))
 
 function filled(): Shard {
@@ -93,4 +99,38 @@ test('the topic of a feed keeps its rules through quiet days', () => {
     writer.u32(10)
   })
   expect(Buffer.from(shard.query(topics)).includes('changes')).toBe(true)
+})
+
+test('a shard calls a feed known only from its last step until the announcement of another', () => {
+  const old = new Shard(LIMITS)
+  const { announce, change, settle } = FEED_STEP
+  const steps = [announce, change, announce, settle].map((step) => feedStep(step, LANE.name))
+  expect(run(old, 1, ...steps).map(({ status }) => status)).toEqual(['ok', 'ok', 'ok', 'ok'])
+  const shard = new Shard(LIMITS)
+  shard.restore(old.freeze().chunks())
+  const asked = [LANE.name, 'other', LANE.name].map((target) => feedStep(announce, target))
+  expect(run(shard, 2, ...asked).map(({ status }) => status)).toEqual(['duplicate', 'ok', 'ok'])
+})
+
+test('a feed changes only after it has sent a `clear`', () => {
+  const shard = filled()
+  const changes = [feedStep(FEED_STEP.change), feedStep(FEED_STEP.change, 'other')]
+  expect(run(shard, 2, clearing(), ...changes).map(({ status }) => status)).toEqual(['ok', 'waiting', 'waiting'])
+  expect(take(shard, 2).length).toBeLessThan(100)
+  for (let second = 1; second < 100; second++) {
+    run(shard, second * 1e6, deleting('absent'))
+    take(shard, second * 1e6)
+  }
+  expect(run(shard, 1e8, feedStep(FEED_STEP.change))).toMatchObject([{ status: 'ok' }])
+})
+
+test('a lease with a key of a feed does not end while a migration has frozen the engine', () => {
+  const shard = filled()
+  run(shard, 2, granting(7), granting(8), together([part(setting('k2000', 1)), attaching('k2000', 7)]))
+  expect(take(shard, 2)).toEqual(['k2000 set'])
+  run(shard, 3, marking('frozen', 1))
+  const ends = run(shard, 3, revoking(7), expiring(7), revoking(8))
+  expect([ends.map(({ status }) => status), take(shard, 3)]).toEqual([['overloaded', 'overloaded', 'ok'], []])
+  run(shard, 4, marking('open', 2), revoking(7))
+  expect(take(shard, 4)).toEqual(['k2000 delete'])
 })
