@@ -76,6 +76,7 @@ await withCluster(async (link, addresses) => {
   try {
     const pictures = picturesOf(JSON.parse(await firstLine(day))).filter(([name]) => new RegExp(wanted).test(name))
     const page = await browser.newPage({ timezoneId: 'Europe/Berlin' })
+    page.setDefaultTimeout(300_000)
     page.on('pageerror', (error) => complain(`${page.url()} throws ${error.message}`))
     await page.goto(link)
     for (const [name, place, ...presses] of pictures) {
