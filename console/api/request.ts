@@ -73,7 +73,7 @@ export function refuse({ message }: ApiError): void {
 
 /** Whether a change may have taken effect, although its request has failed. */
 export function isInDoubt({ code }: ApiError): boolean {
-  return ['NO_ANSWER', 'OUTCOME_UNKNOWN', 'TIMEOUT', 'INTERNAL'].includes(code)
+  return ['NO_ANSWER', 'OUTCOME_UNKNOWN', 'TIMEOUT', 'INTERNAL', 'NO_QUORUM', 'UNREACHABLE', 'CLOSED'].includes(code)
 }
 
 export function notText(what: string): ApiError {

@@ -3,7 +3,7 @@
  * into the browser's storage, so that it stays out of the history and of copied addresses.
  */
 
-import { batch, effect, signal } from '@preact/signals'
+import { batch, computed, effect, signal } from '@preact/signals'
 import { linkTo, replaceAddress } from '../address.ts'
 
 /**
@@ -51,10 +51,8 @@ export function forgetToken(): void {
 
 /** Calls a function whenever the token changes or is refused, so that nothing of one user stays for the next. */
 export function onSignOut(forget: () => void): void {
-  effect(() => {
-    void [token.value, refusal.value]
-    return forget
-  })
+  const session = computed(() => [token.value, refusal.value])
+  effect(() => session.value && forget)
 }
 
 /** The right that an action needs on a dataset. */

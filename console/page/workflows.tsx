@@ -31,7 +31,9 @@ export function WorkflowsPage(): VNode {
         </Paged>
       )}
       {/* Show the runs before the counts are there, because counting takes longer. */}
-      {answer?.total !== 0 && <Runs names={workflows?.map(({ workflow }) => workflow) ?? []} />}
+      {answer?.total !== 0 && (
+        <Runs names={workflows?.map(({ workflow }) => workflow) ?? []} isOnly={answer?.total === 1} />
+      )}
     </>
   )
 }

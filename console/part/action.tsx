@@ -55,6 +55,8 @@ export interface Action {
   readonly mayDouble?: boolean
   /** Whether `CONFLICT` after a lost answer means that the first request has succeeded. */
   readonly isUnique?: boolean
+  /** Says what a `CONFLICT` means, in the place of the server's words. */
+  readonly conflict?: string
   /** The text of the button that closes the dialog without the action. Default `Cancel`. */
   readonly dismissal?: string
   readonly isDangerous?: boolean
@@ -185,7 +187,7 @@ function useProgress(action: Action, typed: Typed) {
         throw error
       })
       const done = answer.isDuplicate
-        ? `The earlier click has succeeded. `
+        ? `The earlier click ${action.isUnique ? 'may have' : 'has'} succeeded. `
         : answer.next === undefined
           ? ''
           : 'Stopped. '
@@ -201,12 +203,16 @@ interface RefusalProps {
   readonly uncounted: ApiError | undefined
 }
 
-function Refusal({ action: { mayDouble, selection }, error, uncounted }: RefusalProps): VNode {
-  const repeat = mayDouble ? 'Look before you repeat it: this engine would do it twice.' : 'It is safe to repeat it.'
+function Refusal({ action: { mayDouble, selection, conflict }, error, uncounted }: RefusalProps): VNode {
+  const repeat = mayDouble
+    ? 'Look before you repeat it: this engine would do it twice.'
+    : 'It is safe to repeat it in this tab. After a reload, or anywhere else, look first.'
   return (
     <div role="alert">
       {uncounted !== undefined && <Failed error={uncounted} />}
-      {error !== undefined && <Failed error={error} />}
+      {error !== undefined && (
+        <Failed error={conflict && error.code === 'CONFLICT' ? { code: error.code, message: conflict } : error} />
+      )}
       {error !== undefined && isInDoubt(error) && (
         <p class="note">
           The action may have been done{selection && ', or a part of it'}. {repeat}

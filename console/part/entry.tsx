@@ -34,7 +34,7 @@ export function Entry({ map, kind, entryKey, close }: EntryProps): VNode {
   const [isEditing, setIsEditing] = useState(entryKey === undefined)
   const isGone = error?.code === 'NOT_FOUND'
   // The console cannot read a `crdt` value, and needs no revision to delete it.
-  const isDeletable = entry !== undefined || (kind === 'eventual' && error !== undefined && !isGone)
+  const isDeletable = entry !== undefined || (kind === 'eventual' && error?.code === 'CONFLICT')
   const done = (): void => {
     setIsEditing(false)
     if (entryKey === undefined) close()
@@ -90,6 +90,7 @@ function deletionOf(place: Place, entry: EntryItem | undefined, after: () => voi
     right: 'write',
     query: { ...place, ...(entry && conditionOf(place, entry)) },
     done: (changed) => (changed === 0 ? 'The key was not there any more.' : 'The key is deleted.'),
+    ...(entry && { conflict: 'The key has changed, or is gone. Close this dialog, and look.' }),
     isDangerous: true,
     after,
   }
@@ -131,7 +132,7 @@ function Editor({ place: given, entry, done }: EditorProps): VNode {
       if (queryText(conditionOf(place, present)) === queryText(conditionOf(place, isContested ? rival.entry : opened)))
         throw cause
       // After a lost answer, the rival may be the user's own write.
-      if (!(error && isInDoubt(error) && textOf(present) === jsonText(JSON.parse(text), 2)))
+      if (!(error && isInDoubt(error) && text !== textOf(opened) && textOf(present) === jsonText(JSON.parse(text), 2)))
         return setRival({ key, entry: present })
     }
     announce(`${key} is saved.`)

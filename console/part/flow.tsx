@@ -72,10 +72,9 @@ function columnsOf(present: MessagePlace, last: number): readonly Column<Row>[] 
         return queue === present.queue && id === present.id ? 'this one' : <MessageLink queue={queue} id={id} />
       },
     },
-    { title: 'Key', isMinor: true, width: 140, cell: ({ key }) => <Key>{key}</Key> },
+    { title: 'Key', width: 140, cell: ({ key }) => <Key>{key}</Key> },
     {
       title: 'Failures',
-      isMinor: true,
       isNumber: true,
       width: 84,
       cell: ({ attempts }) => attempts !== undefined && <Count value={attempts} />,

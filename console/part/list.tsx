@@ -48,6 +48,7 @@ export function List<Item, Answer extends Page<Item> = Page<Item>>(props: ListPr
             {...words}
             {...pageOf(answer.items, answer.total)}
             shown={items.length}
+            total={answer.total - answer.items.length + items.length}
             none={filter ? `Nothing fits “${filter}”.` : none}
           >
             <Table caption={title} columns={columns} items={items} keyOf={keyOf} />

@@ -213,6 +213,8 @@ interface ActionsProps {
   readonly answer: MessagesAnswer
 }
 
+const TIMER_EFFECT = 'Only the latest letter of each timer runs its handler. The others are dropped.'
+
 function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNode {
   const { total, isTotalMinimum = false } = answer
   const least = isTotalMinimum ? 'at least ' : ''
@@ -238,6 +240,7 @@ function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNod
         obstacle={obstacle}
         action={{
           ...common,
+          facts: { ...common.facts, ...(queue?.startsWith('troupe/timer/') && { Effect: TIMER_EFFECT }) },
           label: `Send back ${least}${count(total)}`,
           question: (letters) => `Send ${letters} back to the queue?`,
           answer: (number) => `Send back ${count(number)}`,

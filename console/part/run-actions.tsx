@@ -90,6 +90,8 @@ const RETRYING: Omit<Action, 'facts' | 'query'> = {
   dismissal: 'Leave the runs',
   done: (changed) => `${counted(changed, 'run')} retried.`,
 }
+/** The server could not count more runs again within the time of a request. */
+const MOST_RECOUNTED = 10_000
 const RETRY_EFFECT = 'Failed runs go on, and repeat only their failed and undone steps. Waiting steps try now.'
 
 type Filters = Readonly<Record<'workflow' | 'state' | 'from' | 'until' | 'label', string | undefined>>
@@ -99,7 +101,10 @@ function runsOf(filters: Filters, action: string, noun: string): Selection {
     noun,
     path: 'runs/selection',
     query: ({ code }) => ({ ...filters, action, code }),
-    bounds: ({ shown, total }) => ({ until: shown, most: action === 'delete' ? total : undefined }),
+    bounds: ({ shown, total }) => ({
+      until: shown,
+      most: action === 'delete' || total <= MOST_RECOUNTED ? total : undefined,
+    }),
   }
 }
 
@@ -167,7 +172,7 @@ export function ForkButton({ run, call }: { readonly run: RunPlace; readonly cal
         query: { ...common.query, from: call.name, count: call.count },
         asks: [{ label: 'Id of the new run', name: 'newId', first: `${id}-fork` }],
         isUnique: true,
-        done: () => 'The new run is started.',
+        done: (_, { isDuplicate }) => (isDuplicate ? 'A run with this id exists.' : 'The new run is started.'),
         after: ({ newId }) => location.assign(linkTo('run', { workflow, id: newId })),
       }}
     />

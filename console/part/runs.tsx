@@ -19,14 +19,14 @@ import { Time } from './text.tsx'
 const LIMIT = 50
 const STATES = [['', 'Any'] as const, ...RUN_STATES.map((state) => [state, capitalized(state)] as const)]
 
-export function Runs({ names }: { readonly names: readonly string[] }): VNode {
+export function Runs({ names, isOnly }: { readonly names: readonly string[]; readonly isOnly: boolean }): VNode {
   const { name, state, from, until, after, label: typed = '' } = Object.fromEntries(address.value.query)
   const label = /^[^=]+=./s.test(typed) ? typed : undefined
   const [isOpen, setIsOpen] = useState(false)
   const get = `runs?${queryText({ workflow: name, state, label, from, until, after, limit: LIMIT, payloads: isOpen || undefined })}`
   const { answer, error, isFormer } = useLive<RunsAnswer>(get)
   const known = [...new Set([...names, name || []].flat())]
-  const workflow = name || (names.length === 1 ? names[0] : undefined)
+  const workflow = name || (isOnly ? names[0] : undefined)
   return (
     <section>
       <header class="head">

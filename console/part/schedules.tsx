@@ -91,7 +91,7 @@ function TriggerButton({ id, queue }: ScheduleItem): VNode {
         facts: { Queue: queue, Schedule: id, Effect: 'Its next times stay as they are.' },
         path: 'schedule/trigger',
         query: { queue, id },
-        request: (_, deduplicate) => ({ query: { deduplicate } }),
+        request: (_, deduplicate) => ({ query: mayDouble ? {} : { deduplicate } }),
         mayDouble,
         done: (_, sent) => `Message ${sent.id} was sent.`,
       }}

@@ -9,7 +9,7 @@ import { browserPath, load, Site } from './site.ts'
 import { button, go, gone, loseAnswer, press, seen, TIMEOUT_MS, tabTo } from './steps.ts'
 
 const POLL = { timeout: TIMEOUT_MS }
-const SAFE = 'It is safe to repeat it.'
+const SAFE = 'It is safe to repeat it in this tab.'
 
 const refund = refunding(() => true)
 const visit = defineWorkflow('visit', async (run, waits: boolean) => {
@@ -176,7 +176,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       'an edit of a %s map with %j keeps its draft after a conflict, and can then overwrite',
       async (kind, options) => {
         const name = `notes-${Object.values(options).join('-')}`
-        const notes = troupe.map(defineMap(name, options))
+        const notes = troupe.map(defineMap(name, options as { consensus: 'paxos' }))
         const read = async (): Promise<unknown[]> => {
           const { value, values = [value] } = Object(await notes.get('todo'))
           return values

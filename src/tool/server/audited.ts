@@ -48,12 +48,14 @@ function note({ audit, nodes, clock }: Services, action: Action, result: Result)
   const inQuery = { ...route.access, name: asked.request.query.get(route.access.name ?? '') ?? '', keys: asked.keys }
   const changes = asked.needs?.filter(({ right }) => right !== 'read') ?? [inQuery]
   const added: Promise<void>[] = []
-  for (const [first, ...others] of Map.groupBy(changes, ({ kind, name }) => `${kind} ${name}`).values()) {
+  const datasets = [...Map.groupBy(changes, ({ kind, name }) => `${kind} ${name}`).values()]
+  // A refused request gets one entry, however many datasets it names.
+  for (const [first, ...others] of result.error === 'FORBIDDEN' ? datasets.slice(0, 1) : datasets) {
     if (first === undefined) continue
     const name = cut(`${namespace && namespace + NAMESPACE_MARK}${first.name}`)
     const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, name, ...result }
-    if (isOperator(action, first, result))
-      added.push(audit.add({ ...entry, ...touched(action, [first, ...others], result) }))
+    if (isOperator(action, first, result) && !audit.isFlood(entry))
+      added.push(audit.add({ ...entry, kind: first.kind, ...touched(action, [first, ...others], result) }))
     else audit.count(entry)
   }
   return added.length === 0 ? undefined : Promise.all(added)
@@ -71,12 +73,22 @@ function touched({ route, place, asked }: Action, needs: readonly Need[], result
   const keys = new Set([...query.getAll('key'), ...needs.flatMap((need) => need.keys ?? [])])
   const pairs = [...SELECTING, ...NAMING].flatMap((name) => query.getAll(name).map((text) => `${name}=${text}`))
   const texts = {
-    key: [...keys].filter((key) => typeof key === 'string' && key !== '').join(', '),
+    key: keysText([...keys].filter((key) => typeof key === 'string').filter(Boolean)),
     [route.access.kind === 'workflow' ? 'run' : 'id']: query.get('id') ?? result.id,
     labels: place.startsWith('POST /api/runs/') && query.getAll('label').join(', '),
     selection: pairs.join(', '),
   }
   return Object.fromEntries(Object.entries(texts).flatMap(([name, text]) => (text ? [[name, cut(text)]] : [])))
+}
+
+/** Lists whole keys, and says how many more there are. */
+function keysText(keys: readonly string[]): string {
+  let room = MOST_CHARACTERS - ' and 1000000 more'.length
+  const fitting = keys.filter((key, at) => {
+    room -= key.length + 2
+    return room >= 0 || at === 0
+  })
+  return fitting.join(', ') + (fitting.length < keys.length ? ` and ${keys.length - fitting.length} more` : '')
 }
 
 function cut(text: string): string {

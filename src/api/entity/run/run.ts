@@ -244,6 +244,7 @@ export class EntityRun implements EntitySelf<unknown> {
     const slot = this.timersAfter.get(name)?.slot ?? 0
     const timer = { handler, input: codec.encode(argumentsFor(this.definition, [...input], codec)), slot, ...repeated }
     this.#set(name, timer, this.#timeOf(options, engineClock.wallTime()))
+    this.#changedTimers().delete(failedName(name))
     this.#state.revive()
   }
 

@@ -109,7 +109,8 @@ async function send(
   } catch (error) {
     const lacked = isTroupeError(error, 'UNSUPPORTED') ? error.details.feature : undefined
     if (lacked === 'queues.order') return send(parts, schedule, { ...message, key: '' }, options)
-    if (lacked !== 'queues.deduplication') throw error
+    const isCallersId = message.deduplication?.id.startsWith(`${schedule.id}#`)
+    if (lacked !== 'queues.deduplication' || isCallersId) throw error
     return send(parts, schedule, { ...message, deduplication: undefined }, options)
   }
 }

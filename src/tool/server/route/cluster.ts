@@ -56,6 +56,6 @@ export const CLUSTER_ROUTES: Routes = {
       offset: integer('How many actions to skip.', 0, 1_000_000, 0),
       limit: integer('The most actions to return.', 0, 1_000, 100),
     },
-    answer: ({ audit }, { query, options }) => audit.page(query, options),
+    answer: ({ audit }, { query, may, options }) => audit.page(query, (kind, name) => may('read', kind, name), options),
   }),
 }

@@ -28,15 +28,12 @@ import { listed, listFields, sortedSlice } from './list.ts'
 import { routeOf } from './operation-route.ts'
 import { pageOf } from './page.ts'
 import { type Route, type Routes, route } from './route.ts'
-import { countOf, cursorOf, positionOf, searchOf, selectedRuns } from './run-selection.ts'
+import { countOf, cursorOf, positionOf, type RunsAction, searchOf, selectedRuns } from './run-selection.ts'
 import { onAll, onTroupe } from './targets.ts'
 import { BACKGROUND, retryInBackground } from './tasks.ts'
 
 const COUNT_MS: Millis = 2000
-const MOST = optionalInteger(
-  'Fail with CONFLICT, and delete nothing, if more finished runs fit. Give it the counted number.',
-  0,
-)
+const MOST = optionalInteger('Fail with CONFLICT, and change nothing, if more runs fit. Give it the counted number.', 0)
 
 type MayRead = (workflow: string) => boolean
 
@@ -109,18 +106,18 @@ export const WORKFLOW_ROUTES: Routes = {
       return { total, shown: until }
     },
   }),
-  'POST /api/runs/cancel': byLabel(CANCEL_RUNS),
-  'POST /api/runs/kill': byLabel(KILL_RUNS),
-  'POST /api/runs/resume': byLabel(RESUME_RUNS),
-  'POST /api/runs/delete': byLabel(DELETE_RUNS, { most: MOST }),
-  'POST /api/runs/retry': byLabel(RETRY_RUNS, { background: BACKGROUND }),
+  'POST /api/runs/cancel': byLabel('cancel', CANCEL_RUNS),
+  'POST /api/runs/kill': byLabel('kill', KILL_RUNS),
+  'POST /api/runs/resume': byLabel('resume', RESUME_RUNS),
+  'POST /api/runs/delete': byLabel('delete', DELETE_RUNS),
+  'POST /api/runs/retry': byLabel('retry', RETRY_RUNS, { background: BACKGROUND }),
 }
 
 /** A token for only some workflows is refused, because it would change only a part of the runs. */
-function byLabel(operation: RunsOrder, own: Fields = {}): Route<ChangedRunsAnswer> {
+function byLabel(action: RunsAction, operation: RunsOrder, own: Fields = {}): Route<ChangedRunsAnswer> {
   return routeOf(operation, onTroupe('admin', 'workflow'), {
     note: `${operation === RETRY_RUNS ? '' : 'It needs a `label`. '}Without \`workflow\`, the token needs the right for all workflows.`,
-    query: own,
+    query: { ...own, most: MOST },
     answer: async ({ perform, query, options, lasting, may }, services) => {
       const { troupe, namespace } = services
       if (query.workflow === undefined) {
@@ -132,13 +129,11 @@ function byLabel(operation: RunsOrder, own: Fields = {}): Route<ChangedRunsAnswe
         const all = await troupe.workflows.summary({ ...options, limit: 0 })
         if (!all.every(({ workflow }) => may('admin', 'workflow', workflow))) throw new MissingGrants(['admin:cluster'])
       }
-      if (query.background) return retryInBackground(services, query.workflow, perform)
-      const fitting = query.most === undefined ? 0 : await countOf(selectedRuns(troupe, 'delete', query, options))
-      if (fitting > Number(query.most ?? 0))
-        throw new TroupeError(
-          'CONFLICT',
-          `${fitting} finished runs fit now, and \`most\` is ${query.most}: count them again`,
-        )
+      const most = Number(query.most ?? Infinity)
+      const fitting = most === Infinity ? 0 : await countOf(selectedRuns(troupe, action, query, options))
+      if (fitting > most)
+        throw new TroupeError('CONFLICT', `${fitting} runs fit now, and \`most\` is ${most}: count them again`)
+      if ('background' in query && query.background) return retryInBackground(services, query.workflow, perform)
       const result = await perform({ signal: lasting() })
       const halted = operation === CANCEL_RUNS && (await countOf(selectedRuns(troupe, 'resume', query, options)))
       return halted ? { ...result, halted } : result

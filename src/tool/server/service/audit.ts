@@ -14,6 +14,7 @@ import { isOutage, LONG_PAUSES, type RetryPorts, retry } from '../../../call/ret
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ignoreUnsupported } from '../../operation/dataset.ts'
+import type { Kind } from '../access/grant.ts'
 import type { AuditAnswer, AuditItem } from '../schema/answer/cluster.ts'
 
 const MOST_ENTRIES = 10_000
@@ -24,8 +25,14 @@ const MINUTE_MS: Millis = 60_000
 /** How long an action, or the end of the server, waits for the engine to take its entries. */
 const WAIT_MS: Millis = 2_000
 const AT_ONCE = 100
+/** How many refusals of a token get an entry each in a minute. */
+const MOST_REFUSALS = 20
 /** Stands in a count for several routes or datasets. */
 const SEVERAL = '*'
+
+/** The entries of version 0.5.0, and the counts, have no kind. */
+type Entry = AuditItem & { readonly kind?: Kind }
+type MayRead = (kind: Kind, name: string) => boolean
 
 interface Search {
   /** Words that an entry must have. */
@@ -45,6 +52,7 @@ export class Audit {
   /** The counts of this minute, by token and outcome. */
   readonly #counts = new Map<string, AuditItem>()
   readonly #closing = new AbortController()
+  #refusals = { minute: 0, byToken: new Map<string, number>() }
   #minute: Timer | undefined
   #isCatchingUp = false
 
@@ -56,14 +64,24 @@ export class Audit {
   }
 
   /** Never rejects. During an outage, the entry waits in memory. */
-  async add(entry: AuditItem): Promise<void> {
+  async add(entry: Entry): Promise<void> {
     const key = randomId(this.#ports.random).toString(36)
     this.#unkept.set(key, entry)
-    const [oldest] = this.#unkept.size > MOST_ENTRIES ? this.#unkept : []
-    if (oldest !== undefined) this.#unkept.delete(oldest[0])
+    if (this.#unkept.size > 3 * MOST_ENTRIES) this.#dropOldest()
     if (!this.#isCatchingUp) await this.#publish(key, entry).catch((error: unknown) => this.#catchUp(error))
     if (this.#unkept.has(key) && entry.count === undefined)
       this.#note(`the engine has not taken this entry of the audit: ${JSON.stringify(entry)}`)
+  }
+
+  /** Whether this is one of so many refusals of a token that they should only be counted. */
+  isFlood({ time, by, error }: AuditItem): boolean {
+    if (error !== 'FORBIDDEN') return false
+    const minute = Math.floor(time / MINUTE_MS)
+    if (minute !== this.#refusals.minute) this.#refusals = { minute, byToken: new Map() }
+    const { byToken } = this.#refusals
+    const earlier = byToken.get(by) ?? 0
+    byToken.set(by, earlier + 1)
+    return earlier >= MOST_REFUSALS
   }
 
   /** Counts an action of a program. That needs no call of the engine before the end of the minute. */
@@ -88,7 +106,7 @@ export class Audit {
   }
 
   /** Returns a page of the audit: the newest entries first. */
-  async page({ filter, offset, limit }: Search, options: CallOptions): Promise<AuditAnswer> {
+  async page({ filter, offset, limit }: Search, mayRead: MayRead, options: CallOptions): Promise<AuditAnswer> {
     const own = [...this.#unkept]
     const counts = [...this.#counts.values()]
     const reading = allEnded([ACTIONS, COUNTS].map((topic) => recordsOf(this.#troupe?.topic(topic), options)))
@@ -100,9 +118,15 @@ export class Audit {
       const text = Object.values(entry).join(' ').toLowerCase()
       return words.every((word) => text.includes(word))
     }
-    const all = [...new Map([...(kept ?? []).flat(), ...own]).values(), ...counts]
+    const all = [...new Map([...(kept ?? []).flat(), ...own]).values(), ...counts].map((entry) => shown(entry, mayRead))
     const items = (filter === '' ? all : all.filter(fits)).reverse().sort((one, other) => other.time - one.time)
     return { items: items.slice(offset, offset + limit), total: items.length, ...(kept ? {} : { isPartial: true }) }
+  }
+
+  /** Keeps the newest actions and the newest counts, as the two topics do. */
+  #dropOldest(): void {
+    for (const sort of Map.groupBy(this.#unkept, ([, { count }]) => count === undefined).values())
+      for (const [key] of sort.slice(0, -MOST_ENTRIES)) this.#unkept.delete(key)
   }
 
   #endMinute(): Promise<unknown> {
@@ -134,6 +158,13 @@ export class Audit {
       this.#isCatchingUp = false
     })
   }
+}
+
+/** Leaves out what is in a dataset that the reader may not read. */
+function shown({ kind, ...entry }: Entry, mayRead: MayRead): AuditItem {
+  if (kind === undefined || mayRead(kind, entry.name)) return entry
+  const { key: _key, id: _id, run: _run, labels: _labels, selection: _selection, ...rest } = entry
+  return rest
 }
 
 /** Reads all entries with their keys. The records of version 0.5.0 have no key. */

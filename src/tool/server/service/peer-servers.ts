@@ -95,7 +95,7 @@ export class PeerServers {
   readonly #answers: Partial<LocalAnswers>
   /** The addresses of the other servers, as the last search has found them. */
   readonly #addresses = new Map<string, string>()
-  #searching: Promise<unknown> | undefined
+  #isSearching = false
 
   /**
    * Creates the part of a server that asks the others.
@@ -116,10 +116,11 @@ export class PeerServers {
 
   /** Returns the known URLs of the other nodes' servers. Never waits for its search, because nodes may be down. */
   consoles(members: readonly { readonly node: string; readonly address: string }[]): Record<string, string> {
-    if (members.length > 1)
-      this.#searching ??= this.#members()
-        .catch(() => undefined)
-        .then(() => (this.#searching = undefined))
+    if (members.length > 1 && !this.#isSearching) {
+      this.#isSearching = true
+      const end = (): boolean => (this.#isSearching = false)
+      this.#members().then(end, end)
+    }
     const urls = members.flatMap(({ node, address }) => {
       const http = node === this.self ? undefined : this.#addresses.get(node)
       const host = address.replace(/:\d+$/, '')

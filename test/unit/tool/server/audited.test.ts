@@ -35,7 +35,7 @@ test('the audit has each refusal and each change from a browser, whatever the ri
   await ask('PUT /api/value?map=users&key=f', by('bob', 'write', true))
   expect((await entries()).map(({ by, key, error }) => [by, key, error])).toEqual([
     ['bob', 'f', undefined],
-    ...[...'edcba'].map((key) => ['eve', key, 'FORBIDDEN']),
+    ...['e', 'd', 'c', 'b', 'a'].map((key) => ['eve', key, 'FORBIDDEN']),
   ])
 })
 
@@ -86,9 +86,9 @@ test('the actions of programs cost no record each, and are counted by token and 
 })
 
 test('an entry waits out an outage, and is listed once although the engine has stored it twice', async () => {
-  const { publish } = driver.topics
+  const publish = driver.topics.publish.bind(driver.topics)
   const unsure = vi.spyOn(driver.topics, 'publish').mockImplementation(async (...given) => {
-    if (unsure.mock.calls.length === 1) await publish.apply(driver.topics, given)
+    if (unsure.mock.calls.length === 1) await publish(...given)
     throw new TroupeError('OUTCOME_UNKNOWN', 'no quorum')
   })
   for (const key of 'ab') expect(await ask(`PUT /api/value?map=users&key=${key}`, { body: 1 })).toBe(200)
@@ -97,4 +97,26 @@ test('an entry waits out an outage, and is listed once although the engine has s
   unsure.mockRestore()
   await pass(time, 5_000)
   expect([await stored('troupe/audit'), await entries()].map(({ length }) => length)).toEqual([3, 2])
+})
+
+test('a refused request gets one entry, and a flood of them is counted', async () => {
+  await pass(time, 60_000 - (time.wallTime() % 60_000))
+  const body = { set: ['a', 'b', 'c'].map((map) => ({ map, key: 'k', value: 1 })) }
+  for (let at = 0; at < 25; at++) await ask('POST /api/transaction', { ...by('eve', 'read', true), body })
+  expect((await entries()).map(({ count = 1 }) => count).sort()).toEqual([...Array(20).fill(1), 5])
+})
+
+test('a token sees and finds only the keys of the datasets that it may read', async () => {
+  await ask('PUT /api/value?map=sessions&key=hidden', { body: 1 })
+  const { headers = {} } = by('monitor', 'read:cluster')
+  const read = async (query: string) =>
+    JSON.parse((await api.send(`GET /api/audit${query}`, { headers })).body as string)
+  expect(await read('?filter=hidden')).toMatchObject({ total: 0 })
+  expect((await read('')).items.map(Object.keys)).toEqual([expect.not.arrayContaining(['key'])])
+})
+
+test('the entry of a large batch has whole keys, and the number of the others', async () => {
+  const keys = Array.from({ length: 30 }, (_, at) => `${at}`.padEnd(98, 'x'))
+  await ask('POST /api/values/delete?map=users', { body: { keys } })
+  expect(await entries()).toMatchObject([{ key: `${keys.slice(0, 19).join(', ')} and 11 more` }])
 })

@@ -225,7 +225,7 @@ test('the server takes back its own text of a large number', async () => {
   const value = { size: 2 ** 60, sizes: [-(2 ** 64), 0.1 + 0.2, 1e21], text: ',1152921504606847000' }
   await map.set('a', value)
   const { body } = await api.send('GET /api/value?map=files&key=a')
-  await api.get('PUT /api/value', '?map=files&key=b', /"value":(.*)}/.exec(`${body}`)?.[1])
+  await api.get('PUT /api/value', '?map=files&key=b', /"value":(.*)}/.exec(body as string)?.[1])
   expect((await map.get('b'))?.value).toEqual(value)
 })
 

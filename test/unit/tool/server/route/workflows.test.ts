@@ -409,3 +409,11 @@ test('a deletion of counted runs fails if a further one has finished since the c
   expect((await ask(`POST /api/runs/delete?label=user=ann&until=${shown}&most=${total}`)).status).toBe(409)
   expect([total, (await get('GET /api/runs', '?label=user=ann')).items.length]).toEqual([1, 2])
 })
+
+test.each(['cancel', 'kill'])('the action %s on counted runs changes none if more fit than `most`', async (action) => {
+  for (const id of ['a', 'b']) await get('POST /api/runs', `?workflow=order&id=${id}&label=user=ann`, { input: 1 })
+  await world.pass(100)
+  expect((await ask(`POST /api/runs/${action}?label=user=ann&most=1`)).status).toBe(409)
+  expect((await get('GET /api/runs', '?state=waiting')).items).toHaveLength(2)
+  expect((await ask(`POST /api/runs/${action}?label=user=ann&most=2`)).status).toBe(200)
+})
