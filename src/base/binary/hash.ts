@@ -1,3 +1,5 @@
+import type { Span } from './span.ts'
+
 const TEXT = new TextEncoder()
 
 /**
@@ -19,6 +21,18 @@ export function hashBytes(bytes: Uint8Array, seed = 0): number {
   for (let at = bytes.length - 1; at >= words; at--) tail = (tail << 8) | view.getUint8(at)
   if (bytes.length > words) hash ^= scramble(tail)
   return avalanche(hash ^ bytes.length)
+}
+
+/** {@link hashBytes} of a short span, without a view. */
+export function hashSpan({ bytes, start, end }: Span): number {
+  let [hash, word] = [0, 0]
+  for (let at = 0; at < end - start; at++) {
+    word |= (bytes[start + at] ?? 0) << ((at & 3) << 3)
+    if ((at & 3) !== 3) continue
+    hash = mix(hash, word)
+    word = 0
+  }
+  return avalanche(hash ^ scramble(word) ^ (end - start))
 }
 
 /** {@link hashBytes} of the text as UTF-8. */

@@ -2,6 +2,8 @@
 
 import { required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, NO_BYTES, unlessMalformed } from '../../../../base/binary/bytes.ts'
+import { hashSpan } from '../../../../base/binary/hash.ts'
+import { encodeHeaders } from '../../../../base/binary/headers.ts'
 import { bytesIn, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
@@ -12,7 +14,6 @@ import {
   changeOfWrite,
   type FedChange,
 } from '../../../../contract/convention/feed.ts'
-import { partitionOf } from '../../../../contract/convention/topic.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { COMMAND, COMMAND_HEAD_BYTES, expectEnd, readCondition, STATUS } from '../../../format/command/command.ts'
 import {
@@ -23,12 +24,13 @@ import {
   readRoute,
   writeRoute,
 } from '../../../format/command/feed.ts'
-import { encodeSend, QUEUE_COMMAND } from '../../../format/command/queue.ts'
-import { encodePublish, TOPIC_COMMAND } from '../../../format/command/topic.ts'
+import { QUEUE_COMMAND, TIMES_BYTES, WINDOW_BYTES } from '../../../format/command/queue.ts'
+import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import type { Part } from '../../../format/command/transaction.ts'
 import { HashSharding } from '../../../format/sharding/hash.ts'
 import type { Key } from '../../records/key.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
+import { keyOf } from '../table/lane.ts'
 import type { Lane } from '../table/leader-view.ts'
 import { beginAnswer, setOutcome } from '../table/reply.ts'
 import { expectVersion, type FrozenTable, type Table, type Task } from '../table/table.ts'
@@ -45,22 +47,24 @@ const STALLED: LeaderMicros = 5_000_000
 const [KEYS_AT_ONCE, NEXT_KEYS, NEXT_TRY] = [500, 2000, 500_000]
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
-const PLAIN_MESSAGE = {
-  priority: 0,
-  due: 0,
-  isDueRelative: false,
-  expires: 0,
-  isExpiresRelative: false,
-  deduplication: '',
-  mode: 'drop',
-  windowMs: 0,
-} as const
+/** The fields of a message between its key and its headers: no priority, times or deduplication. */
+const PLAIN_MESSAGE = new Uint8Array(TIMES_BYTES + 4 + WINDOW_BYTES)
+const headersOf = (kind: ChangeKind): Uint8Array => encodeHeaders({ [CHANGE_HEADER]: kind })
+const HEADERS = {
+  set: headersOf('set'),
+  delete: headersOf('delete'),
+  expired: headersOf('expired'),
+  evicted: headersOf('evicted'),
+}
+
+/** `key` is the result of `keyOf`. */
+type FeedLane = Lane & { readonly key: string; readonly place: number }
 
 export interface FeedPorts {
   /** The most feeds. */
   readonly limit: number
   readonly outbox: { fullSince(lane: Lane, share: number): LeaderMicros | undefined; isRoomy(share: number): boolean }
-  emit(lane: Lane, part: Part): void
+  emit(lane: FeedLane, part: Part): void
   /** The partitions of a topic that has rules. They differ from those of a feed after the topic was made anew. */
   partitionsOf(topic: string): number | undefined
   isSingle(queue: string): boolean
@@ -79,6 +83,8 @@ interface Unsent {
 interface Feed {
   readonly route: FeedRoute
   readonly sharding: HashSharding
+  /** The lanes that were used, by the partition of a topic or the shard of a queue. */
+  readonly lanes: FeedLane[]
   unsent: Unsent | undefined
   /** Whether all shards have this feed. */
   isSettled: boolean
@@ -145,7 +151,7 @@ export class FeedTable implements Table {
     stored: Span | (() => Span),
   ): boolean {
     const feed = this.#feeds.get(map)
-    const since = feed && this.#fullSince(feed, textOf(key), 1)
+    const since = feed && this.#fullSince(feed, key, 1)
     if (feed === undefined || since === undefined) return false
     if (changeOfWrite(feed.route.isOfEntities, bytesIn(typeof stored === 'function' ? stored() : stored)) === undefined)
       return false
@@ -160,8 +166,8 @@ export class FeedTable implements Table {
   writing(map: NamedMap, key: Key, span: Span, time: LeaderMicros): void {
     const feed = this.#feeds.size === 0 ? undefined : this.#feeds.get(map.name)
     if (feed === undefined) return
-    const [{ table }, { isOfEntities }, { unsent }] = [map, feed.route, feed]
-    const [text, value] = [textOf(key), bytesIn(span)]
+    const { table } = map
+    const { isOfEntities } = feed.route
     // A search ends the lazy writes of a table, and most writes need none.
     const record = table !== undefined && (isOfEntities || table.expires || table.cleared > 0) ? table.find(key) : NONE
     let former: Uint8Array | undefined
@@ -169,12 +175,17 @@ export class FeedTable implements Table {
       if (table.isGone(record, time)) this.removing(map, record, 'delete', time)
       else if (isOfEntities) former = table.valueOf(record)
     }
+    const value = bytesIn(span)
+    const { unsent } = feed
     // The new revision hides the key from `#sendUnsent`, also if the state of its entity is the same.
     const isUnsent =
-      former && unsent && (table?.revisionOf(record) ?? 0) <= unsent.revision && compareKeys(text, unsent.from) >= 0
+      former &&
+      unsent &&
+      (table?.revisionOf(record) ?? 0) <= unsent.revision &&
+      compareKeys(textOf(key), unsent.from) >= 0
     this.#send(
       feed,
-      text,
+      key,
       changeOfWrite(isOfEntities, value, former) ?? (isUnsent ? changeOfWrite(true, value) : undefined),
     )
   }
@@ -184,7 +195,7 @@ export class FeedTable implements Table {
     const feed = this.#feeds.size === 0 ? undefined : this.#feeds.get(name)
     if (feed === undefined || table === undefined) return
     const shown = table.isCleared(record) ? 'delete' : table.isGone(record, time) ? 'expired' : kind
-    const key = textOf(spanOf(table.keyOf(record)))
+    const key = spanOf(table.keyOf(record))
     this.#send(feed, key, changeOfRemoval(feed.route.isOfEntities, shown, table.valueOf(record)))
   }
 
@@ -286,7 +297,7 @@ export class FeedTable implements Table {
   }
 
   #set(map: string, route: FeedRoute | undefined, unsent: Unsent | undefined, isSettled: boolean): void {
-    const feed = route && { route, sharding: new HashSharding(route.shards), unsent, isSettled }
+    const feed = route && { route, sharding: new HashSharding(route.shards), lanes: [], unsent, isSettled }
     if (feed === undefined) this.#feeds.delete(map)
     else this.#begin(map, feed, unsent)
     this.#targets = new Set(this.#feeds.values().map((each) => each.route.target))
@@ -305,40 +316,48 @@ export class FeedTable implements Table {
     if (unsent === undefined) return false
     const records = table === undefined ? [] : recordsFrom(table, unsent.from, KEYS_AT_ONCE + 1)
     for (const [at, record] of records.entries()) {
-      unsent.from = textOf(spanOf(table?.keyOf(record) ?? NO_BYTES))
-      if (at === KEYS_AT_ONCE || this.#fullSince(feed, unsent.from, 2) !== undefined) return at > 0
+      const key = spanOf(table?.keyOf(record) ?? NO_BYTES)
+      unsent.from = textOf(key)
+      if (at === KEYS_AT_ONCE || this.#fullSince(feed, key, 2) !== undefined) return at > 0
       if (table === undefined || table.revisionOf(record) > unsent.revision) continue
       if (unsent.isCleared) this.#maps.removeCleared(map, record, time)
-      else this.#send(feed, unsent.from, changeOfWrite(feed.route.isOfEntities, table.valueOf(record)))
+      else this.#send(feed, key, changeOfWrite(feed.route.isOfEntities, table.valueOf(record)))
     }
     this.#begin(map, feed, undefined)
     return true
   }
 
-  #fullSince(feed: Feed, key: string, divisor: number): LeaderMicros | undefined {
-    return this.#ports.outbox.fullSince(this.#laneOf(feed, key, this.#partitionOf(feed, key)), shareOf(feed) * divisor)
+  #fullSince(feed: Feed, key: Span, divisor: number): LeaderMicros | undefined {
+    return this.#ports.outbox.fullSince(this.#laneOf(feed, key), shareOf(feed) * divisor)
   }
 
-  #partitionOf({ route: { target, partitions } }: Feed, key: string): number | undefined {
-    return partitions === 0 ? undefined : partitionOf(key, this.#ports.partitionsOf(target) ?? partitions)
+  /** Finds a partition like `partitionOf`, without decoding the key. */
+  #laneOf({ route: { target: name, partitions }, sharding, lanes }: Feed, key: Span): FeedLane {
+    const place =
+      partitions === 0
+        ? sharding.shardOf(name, this.#ports.isSingle(name) ? '' : textOf(key))
+        : hashSpan(key) % (this.#ports.partitionsOf(name) ?? partitions)
+    if (lanes[place] === undefined) {
+      const shard = partitions === 0 ? place : sharding.shardOf(name, String(place))
+      lanes[place] = { shard, name, place, key: keyOf({ shard, name }) }
+    }
+    return lanes[place]
   }
 
-  #laneOf({ route: { target: name }, sharding }: Feed, key: string, partition: number | undefined): Lane {
-    const placed = partition === undefined ? (this.#ports.isSingle(name) ? '' : key) : String(partition)
-    return { shard: sharding.shardOf(name, placed), name }
-  }
-
-  #send(feed: Feed, key: string, change: FedChange | undefined): void {
+  #send(feed: Feed, key: Span, change: FedChange | undefined): void {
     if (change === undefined || this.#ports.isFilling()) return
-    const { target } = feed.route
-    const partition = this.#partitionOf(feed, key)
-    const [headers, payload] = [{ [CHANGE_HEADER]: change.kind }, change.value]
-    const encode = (writer: ByteWriter): void =>
-      partition === undefined
-        ? encodeSend(writer, { ...PLAIN_MESSAGE, queue: target, key, headers, payload })
-        : encodePublish(writer, { topic: target, partition, key, headers, payload })
-    const kind = partition === undefined ? QUEUE_COMMAND.send : TOPIC_COMMAND.publish
-    this.#ports.emit(this.#laneOf(feed, key, partition), { kind, encode })
+    const lane = this.#laneOf(feed, key)
+    const isQueue = feed.route.partitions === 0
+    // These are the fields of `encodeSend` and `encodePublish`, with the key and the headers as they are encoded already.
+    const encode = (writer: ByteWriter): void => {
+      writer.text(lane.name)
+      if (!isQueue) writer.u32(lane.place)
+      writer.span(key)
+      if (isQueue) writer.raw(PLAIN_MESSAGE)
+      writer.blob(HEADERS[change.kind])
+      writer.blob(change.value)
+    }
+    this.#ports.emit(lane, { kind: isQueue ? QUEUE_COMMAND.send : TOPIC_COMMAND.publish, encode })
   }
 }
 

@@ -58,7 +58,7 @@ interface OpenLane extends Lane {
   readonly pending: Ring<Pending>
   bytes: number
   isOver: boolean
-  /** Has the body of the last command, while that gathers records. */
+  /** Has the body of the last command, while that gathers records. Its `Pending` lags behind until `flushed`. */
   gathering: ByteWriter | undefined
 }
 
@@ -147,7 +147,7 @@ export class OutboxTable implements Table, OutboxView {
 
   pending(lane: Lane, limit: number, after = 0): readonly Pending[] {
     const open = lane.isOver === true ? undefined : this.#lanes.get(keyOf(lane))
-    const [waiting, growing] = [open?.pending, growingOf(open)]
+    const [waiting, growing] = [open?.pending, open && growingOf(open)]
     const found: Pending[] = []
     for (let at = 0; found.length < limit; at++) {
       const next = waiting?.at(at)
@@ -225,36 +225,22 @@ export class OutboxTable implements Table, OutboxView {
   }
 
   /** Emits the record of a feed. While its lane is busy, it joins the last command, which no leader sends yet. */
-  gather({ shard, name }: Lane, { kind, encode }: Part, level: Level): void {
-    const add = (writer: ByteWriter): void => {
-      writer.u8(kind)
-      const start = writer.length
-      writer.u32(0)
-      encode(writer)
-      writer.patchU32(start, writer.length - start - 4)
-    }
-    const lane = this.#lanes.get(keyOf({ shard, name }))
-    const last = growingOf(lane)
-    if (lane === undefined || last === undefined) {
-      const first = (writer: ByteWriter): void => {
-        writer.text(name)
-        add(writer)
+  gather({ shard, name, key }: Lane & { readonly key: string }, part: Part, level: Level): void {
+    const lane = this.#lanes.get(key)
+    const writer = lane && gatheringOf(lane)
+    if (lane === undefined || writer === undefined) {
+      const encode = (first: ByteWriter): void => {
+        first.text(name)
+        addRecord(first, part)
       }
-      this.emit(shard, { kind: FEED_RECORDS, encode: first }, level)
+      this.emit(shard, { kind: FEED_RECORDS, encode }, level)
       return
     }
-    // Growing is costly, and a command gets about as long as the one before.
-    lane.gathering ??= new ByteWriter((lane.pending.at(lane.pending.length - 2)?.body.length ?? 0) + 4096)
-    const writer = lane.gathering
-    if (writer.length === 0) writer.raw(last.body)
-    add(writer)
+    const length = addRecord(writer, part)
     // A backup tells by its sequence whether a target has a change that the source lacks.
-    lane.last = last.sequence = ++this.#emitted
-    writer.patchU32(0, last.sequence >>> 0)
-    writer.patchU32(4, Math.floor(last.sequence / 2 ** 32))
-    lane.bytes += writer.length - last.body.length
-    this.#bytes += writer.length - last.body.length
-    last.body = writer.bytes.subarray(0, writer.length)
+    lane.last = ++this.#emitted
+    lane.bytes += length
+    this.#bytes += length
   }
 
   /** Deletions may fill the lanes of feeds beyond all limits. The commands that empty their targets must still pass. */
@@ -279,6 +265,7 @@ export class OutboxTable implements Table, OutboxView {
       shard,
       name: laneNameOf(required(command[0], 'the kind of a command'), new ByteReader(command, 1)),
     })
+    flushed(lane)
     const isShared = level >= SINCE.sharedSequences
     const above = level >= SINCE.timedSequences ? Math.min(this.time, LATEST_SHARED) : 0
     const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED, above) + 1 : lane.next++
@@ -406,6 +393,7 @@ export class OutboxTable implements Table, OutboxView {
 
   #drop(lane: OpenLane | undefined, upTo: number): boolean {
     if (lane === undefined) return false
+    flushed(lane)
     const waiting = lane.pending
     let dropped = 0
     for (let first = waiting.at(0); first !== undefined && first.sequence <= upTo; first = waiting.at(0)) {
@@ -435,10 +423,42 @@ function skipRecord(record: number, section: ByteReader): void {
   else section.u53()
 }
 
+/** Returns the number of added bytes. */
+function addRecord(writer: ByteWriter, { kind, encode }: Part): number {
+  const start = writer.length
+  writer.u8(kind)
+  writer.u32(0)
+  encode(writer)
+  writer.patchU32(start + 1, writer.length - start - 5)
+  return writer.length - start
+}
+
+/** Returns the last command of a lane, after bringing it up to date with the records that have gathered. */
+function flushed({ pending, gathering, last: sequence }: OpenLane): Pending | undefined {
+  const last = pending.length > 0 ? pending.at(pending.length - 1) : undefined
+  if (last === undefined || gathering === undefined || last.body.length === gathering.length) return last
+  gathering.patchU32(0, sequence >>> 0)
+  gathering.patchU32(4, Math.floor(sequence / 2 ** 32))
+  return Object.assign(last, { sequence, body: gathering.bytes.subarray(0, gathering.length) })
+}
+
 /** Returns the command of a lane that still gathers records. The first one never does, so a quiet feed has no delay. */
-function growingOf(lane: OpenLane | undefined): Pending | undefined {
-  const last = lane !== undefined && lane.pending.length > 1 ? lane.pending.at(lane.pending.length - 1) : undefined
-  return last?.body[KIND_AT] === FEED_RECORDS && last.body.length < GATHERED_BYTES && isShared(last) ? last : undefined
+function growingOf(lane: OpenLane): Pending | undefined {
+  const last = flushed(lane)
+  const isOpen = lane.pending.length > 1 && last?.body[KIND_AT] === FEED_RECORDS && last.body.length < GATHERED_BYTES
+  return isOpen && isShared(last) ? last : undefined
+}
+
+/** Returns the writer that has the body of `growingOf`. */
+function gatheringOf(lane: OpenLane): ByteWriter | undefined {
+  const { gathering, pending } = lane
+  if (gathering !== undefined) return pending.length > 1 && gathering.length < GATHERED_BYTES ? gathering : undefined
+  const last = growingOf(lane)
+  if (last === undefined) return undefined
+  // Growing is costly, and a command gets about as long as the one before.
+  lane.gathering = new ByteWriter((pending.at(pending.length - 2)?.body.length ?? 0) + 4096)
+  lane.gathering.raw(last.body)
+  return lane.gathering
 }
 
 function isShared({ sequence }: Pending): boolean {

@@ -1,6 +1,6 @@
 /** A partition: one log of a topic's records, limited by the topic's settings. */
 
-import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, type ByteWriter } from '../../../../base/binary/bytes.ts'
 import { hashText } from '../../../../base/binary/hash.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import { OMITTED } from '../../../../contract/convention/retention.ts'
@@ -63,10 +63,10 @@ export class Partition {
   }
 
   /** Publishes a record. `content` is the encoding of the record from the key on. */
-  publish(time: LeaderMicros, key: string, content: Uint8Array): number {
+  publish(time: LeaderMicros, content: Uint8Array): number {
     // A record from another engine may have a later time than this shard.
     const offset = this.log.append(Math.max(time, this.log.lastTime), content)
-    this.#compaction?.appended(key, offset)
+    this.#compaction?.appended(new ByteReader(content).text(), offset)
     this.#compaction?.step(time)
     this.#limit()
     return offset

@@ -88,6 +88,8 @@ export class TopicTable implements Table, TopicView {
   /** The partition to which the following sections of records belong. */
   #loading: Partition | undefined
   #lastSettings: TopicRules = EVERYTHING
+  /** The topic of the last record. */
+  #published = ''
 
   constructor(services: ShardServices, limits: MachineLimits = MACHINE_LIMITS) {
     this.#services = services
@@ -313,12 +315,13 @@ export class TopicTable implements Table, TopicView {
   }
 
   #publish({ reader, end, time, outcome, level }: Task, step: 'check' | 'apply' | 'run'): void {
-    const name = readName(reader)
+    const name = readName(reader, this.#published)
+    this.#published = name
     const number = readPartition(reader)
     const content = reader.at
-    const key = reader.text(KEY_LIMIT_BYTES)
-    reader.blob(HEADERS_LIMIT_BYTES)
-    reader.blob(VALUE_LIMIT_BYTES)
+    reader.skipText(KEY_LIMIT_BYTES)
+    reader.skipBlob(HEADERS_LIMIT_BYTES)
+    reader.skipBlob(VALUE_LIMIT_BYTES)
     expectEnd(reader, end)
     const partitions = this.#topics.get(name)?.settings.partitions ?? PARTITIONS_LIMIT
     outcome.status = number >= partitions ? STATUS.conflict : this.#hasRoom(name, level) ? STATUS.ok : STATUS.full
@@ -331,7 +334,7 @@ export class TopicTable implements Table, TopicView {
       topic.used = time
       if (partition.log.next === 0) partition.begin({ offset: this.#beginning, time })
     }
-    outcome.revision = partition.publish(time, key, reader.bytes.subarray(content, end))
+    outcome.revision = partition.publish(time, reader.bytes.subarray(content, end))
     if (partition.log.count === 1) this.#await(partition)
     this.#followers.appended(name, number)
     if (level >= SINCE.noticeOfRules && !topic.isConfigured) outcome.status = STATUS.unruled
@@ -624,8 +627,8 @@ function answerPage(reader: ByteReader, reply: ByteWriter, names: SortedNames, l
   return true
 }
 
-function readName(reader: ByteReader): string {
-  const name = reader.text(KEY_LIMIT_BYTES)
+function readName(reader: ByteReader, likely = ''): string {
+  const name = reader.likelyText(likely, KEY_LIMIT_BYTES)
   if (name === '') throw malformed('a topic must have a name')
   return name
 }

@@ -1,11 +1,18 @@
 import { expect, test } from 'vitest'
+import { partitionOf } from '../../../../../../src/contract/convention/topic.ts'
 import { defineTopic } from '../../../../../../src/entry/index.ts'
 import { encodeRelayed } from '../../../../../../src/native/engine/machine/shard/outbox.ts'
 import { SHARD_LIMITS, Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { FEED_COMMAND, FEED_STEP, writeRoute } from '../../../../../../src/native/format/command/feed.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
 import { markingCommand } from '../../../../../../src/native/format/command/migration.ts'
-import { encodeTopicConfigure, TOPIC_COMMAND, TOPIC_QUERY } from '../../../../../../src/native/format/command/topic.ts'
+import { encodeSend } from '../../../../../../src/native/format/command/queue.ts'
+import {
+  encodePublish,
+  encodeTopicConfigure,
+  TOPIC_COMMAND,
+  TOPIC_QUERY,
+} from '../../../../../../src/native/format/command/topic.ts'
 import { emitPart } from '../../../../../../src/native/format/command/transaction.ts'
 import { attaching, expiring, granting, part, revoking, together } from '../lease/operations.ts'
 import { applyEntry, batchOf, bytes, clearing, command, contents, deleting, setting } from '../operations.ts'
@@ -13,11 +20,11 @@ import { applyEntry, batchOf, bytes, clearing, command, contents, deleting, sett
 const LIMITS = { ...SHARD_LIMITS, pendingBytes: 32_000 }
 const KEYS = Array.from({ length: 900 }, (_, at) => `k${1000 + at}`)
 const LANE = { shard: 0, name: 'changes' }
-const feedStep = (step: number, target?: string) =>
+const feedStep = (step: number, target?: string, partitions = 1) =>
   command(FEED_COMMAND, (writer) => {
     writer.text('m')
     writer.u8(step)
-    if (target) writeRoute(writer, { target, shards: 1, partitions: 1, isOfEntities: false, existing: false })
+    if (target) writeRoute(writer, { target, shards: 1, partitions, isOfEntities: false, existing: false })
   })
 const feeding = feedStep(FEED_STEP.settle, LANE.name)
 const marking = (state: 'open' | 'frozen', step: number) =>
@@ -134,3 +141,32 @@ test('a lease with a key of a feed does not end while a migration has frozen the
   run(shard, 4, marking('open', 2), revoking(7))
   expect(take(shard, 4)).toEqual(['k2000 delete'])
 })
+
+test.each(['a', 'abcd', 'abcde', 'größe 🙂'])(
+  'the records of the key %s are those that a client would encode',
+  (key) => {
+    const fields = { key, headers: { 'troupe-change': 'set' }, payload: Uint8Array.of(1) }
+    const times = { due: 0, isDueRelative: false, expires: 0, isExpiresRelative: false }
+    const plain = {
+      ...fields,
+      ...times,
+      queue: LANE.name,
+      priority: 0,
+      deduplication: '',
+      mode: 'drop',
+      windowMs: 0,
+    } as const
+    const wanted = new Map([
+      [0, bytes((writer) => encodeSend(writer, plain))],
+      [
+        251,
+        bytes((writer) => encodePublish(writer, { ...fields, topic: LANE.name, partition: partitionOf(key, 251) })),
+      ],
+    ])
+    for (const [partitions, record] of wanted) {
+      const shard = new Shard(LIMITS)
+      run(shard, 1, feedStep(FEED_STEP.settle, LANE.name, partitions), setting(key, 1))
+      expect(shard.view.outbox.pending(LANE, 1)[0]?.body.slice(-record.length)).toEqual(record)
+    }
+  },
+)

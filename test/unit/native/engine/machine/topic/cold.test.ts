@@ -20,7 +20,7 @@ function publish(partition: Partition, time: number, key: string): void {
   content.text(key)
   content.u32(0)
   content.blob(new Uint8Array(40_000).fill(time))
-  partition.publish(time, key, content.take())
+  partition.publish(time, content.take())
 }
 
 function digestOf(frozen: ReturnType<Partition['log']['freeze']>): number {

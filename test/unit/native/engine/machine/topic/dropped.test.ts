@@ -11,7 +11,7 @@ const CONTENT = new Uint8Array(12)
 test('offsets before the origin of a partition, or in the gap of a restoration, count as no deleted records', () => {
   const partition = new Partition(RULES, { topic: 't', partition: 0 })
   partition.begin({ offset: 100, time: 1 })
-  for (const time of [1, 2, 3]) partition.publish(time, '', CONTENT)
+  for (const time of [1, 2, 3]) partition.publish(time, CONTENT)
   partition.dropBefore(103)
   partition.skip(1000, LEVEL_0_3)
   expect(partition.droppedFrom(0)).toEqual({ count: 3, next: 1103 })
