@@ -2,11 +2,11 @@ import { CLOSE, type Pages } from './page.ts'
 
 /** The definitions of the guide "Erase a customer". */
 export const ERASED: string = `
-  import { defineEntity, defineMap, defineQueue, defineTopic, defineWorkflow } from 'troupe'
-  const profileChanges = defineTopic<string>('profile-changes')
+  import { defineEntity, defineMap, defineQueue, defineTopic as topicOf, defineWorkflow } from 'troupe'
+  const profileChanges = topicOf<string>('profile-changes')
   const profiles = defineMap<string>('profiles', { feed: profileChanges })
   const deliveries = defineQueue<string>('deliveries', { history: true, maxAttempts: 1 })
-  const activity = defineTopic<string>('activity')
+  const activity = topicOf<string>('activity')
   const board = defineEntity('board', {
     state: () => ({ cards: [] as string[] }),
     handlers: {
