@@ -43,6 +43,8 @@ const REPORT_MS: Millis = 100
  * the next records of a lane gather in one command.
  */
 const GATHER_MS: Millis = 50
+/** A lane that stays busy for so many batches reports less often, because each round costs log entries in two shards. */
+const [BUSY_BATCHES, BUSY_GATHER_MS] = [5, 250]
 /** So many commands of a feed are reported at once, because they could fill its lane. */
 const GATHERED = 8
 /** Up to this size a command is copied from a common writer, which costs less than a new one. */
@@ -61,6 +63,8 @@ interface Progress {
   through: number
   /** How many of these commands no report has named yet. */
   unreported: number
+  /** How many batches were executed since the lane was empty. */
+  batches: number
   /** How many batches in a row have failed. */
   failures: number
   /** The last command of a feed that a report has called refused. */
@@ -110,6 +114,7 @@ export class OutboxRelay {
       lane,
       through: 0,
       unreported: 0,
+      batches: 0,
       failures: 0,
       refused: undefined,
       batch: undefined,
@@ -165,11 +170,13 @@ export class OutboxRelay {
       return
     }
     progress.failures = 0
+    progress.batches++
     progress.through = through
     progress.unreported += count
     this.#send(progress)
     if (progress.unreported < GATHERED && this.#ports.outbox().isFed(progress.lane.name)) {
-      this.#ports.scheduler.at(Math.ceil(this.#ports.clock.now() / GATHER_MS) * GATHER_MS, () => {
+      const period = progress.batches > BUSY_BATCHES ? BUSY_GATHER_MS : GATHER_MS
+      this.#ports.scheduler.at(Math.ceil(this.#ports.clock.now() / period) * period, () => {
         if (this.#lanes.get(progress.lane) !== progress || progress.unreported === 0) return
         if (this.#ports.isActive()) this.#report(progress)
         else this.#reported(progress)
