@@ -145,3 +145,9 @@ test('`restore --paused` also pauses the queue of a schedule that has never fire
     expect(JSON.parse(stdout)).toMatchObject({ isPaused: true, waiting: 1 })
   }
 })
+
+test('a command that waits to connect again stays alive, and ends with its own error', async () => {
+  const away = `127.0.0.1:${(await freePorts(1))[0]}`
+  const ended = await troupe(['backup', join(directory, 'none.backup'), '--connect', away, '--timeout', '1s'])
+  expect(ended).toMatchObject({ stderr: expect.stringContaining('UNREACHABLE') })
+})

@@ -220,7 +220,7 @@ async function run(target: string, environment: Readonly<Record<string, string>>
       ['restore', backup, '--until', time, '--json', '--connect', ...spare.addresses],
       environment,
     )
-    expect(ended).toMatchObject({ code: 0 })
+    expect(ended.code, ended.stderr).toBe(0)
     const { savedAt } = JSON.parse(ended.stdout)
     expect(savedAt <= time).toBe(true)
     const reader = await campaign.connect(spare.addresses)

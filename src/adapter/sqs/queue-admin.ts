@@ -1,8 +1,8 @@
 /** Provides the administration of queues in SQS, which counts messages only approximately. */
 
-import { allSteps, inSteps } from '../../call/steps.ts'
 import type { QueueAttributeName } from '@aws-sdk/client-sqs'
 import { TroupeError } from '../../base/error.ts'
+import { allSteps, inSteps } from '../../call/steps.ts'
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
 import { checkUnused } from '../../contract/errors.ts'
 import type { Consumers } from '../shared/queue/consumers.ts'

@@ -1,6 +1,5 @@
 /** Ends the requests to a target that fall silent, and repeats those that have failed. */
 
-import { clearInterval, setInterval } from 'node:timers'
 import type { BackupSettings } from '../../api/runtime/backup-option.ts'
 import type { Pauses } from '../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
@@ -33,11 +32,9 @@ export function requestsTo({ target, everyMs }: BackupSettings, ports: RetryPort
       failedAt ??= ports.clock.now()
       return ports.clock.now() - failedAt < repeatsMs[repeatsAfter(error)]
     }
-    // The timers of the ports keep no process alive, so `troupe restore` would end during a pause.
-    const alive = setInterval(() => {}, MOST_REPEATS_MS)
     return retry(ports, { ...PAUSES, isTransient }, closed, () =>
       untilSilent(ports, { what: `${action} ${target}`, silenceMs, closed }, request),
-    ).finally(() => clearInterval(alive))
+    )
   }
 }
 

@@ -2,6 +2,7 @@
 
 import type { OpenOptions } from '../../api/runtime/options.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
+import { LONGEST_TIMER_MS } from '../../base/time.ts'
 import { COMMAND } from '../../platform/system/command.ts'
 import { signalCounter } from '../../platform/system/stop.ts'
 import { cleanEnvironment } from '../../platform/system/variables.ts'
@@ -83,7 +84,9 @@ export async function runInThisProcess(run: Run, program: string): Promise<void>
   const terminal = terminalOf(program)
   COMMAND.isRunning = true
   ignoreStreamErrors()
-  process.exitCode = await run(process.argv.slice(2), terminal, VERSION)
+  // The timers of drivers keep no process alive, so a command would end while it waits to connect again.
+  const alive = setInterval(() => {}, LONGEST_TIMER_MS)
+  process.exitCode = await run(process.argv.slice(2), terminal, VERSION).finally(() => clearInterval(alive))
   eraseProgress()
   // End the process: otherwise an attempt to connect to a node that hangs would keep it alive for seconds.
   setTimeout(() => process.exit(), LEFTOVER_MS).unref()

@@ -50,8 +50,6 @@ async function* serve(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   const settings = await settingsOf(line, terminal)
   const driver = settings.driver ?? (settings.drivers && combineDrivers(settings.drivers))
   const stop = terminal.interruption()
-  // The timers of drivers and servers do not keep a process alive.
-  const alive = setInterval(() => {}, 2 ** 30)
   let telemetry: Telemetry | undefined
   try {
     await driver?.connect?.({})
@@ -69,7 +67,6 @@ async function* serve(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   } finally {
     await telemetry?.close()
     await driver?.close()
-    clearInterval(alive)
   }
 }
 
