@@ -244,7 +244,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await seen(page, 'Delete this map with 2 keys?')
       await page.keyboard.type('shelves')
       await enter('Delete map')
-      await seen(page, '2 keys deleted.')
+      await expect(seen(page, '2 keys deleted.')).resolves.toBeUndefined()
     })
 
     test('a token that may only read finds every change off, with the reason', async () => {
@@ -321,7 +321,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await signIn(tab, 'abc.def')
       await seen(tab, 'The token belongs to another cluster, or is incomplete.')
       await signIn(tab, `${site.urlOf('n1')}#token=${site.token}`)
-      await seen(tab, 'The node is up.')
+      await expect(seen(tab, 'The node is up.')).resolves.toBeUndefined()
       await tab.context().close()
     })
 
@@ -388,7 +388,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       const year = new Date().getFullYear() + 2
       await troupe.queue(defineQueue('later')).send(1, { at: Date.UTC(year, 5, 15) })
       await go(page, 'queue?queue=later&state=delayed')
-      await seen(page, `15 Jun ${year}, 09:00`)
+      await expect(seen(page, `15 Jun ${year}, 09:00`)).resolves.toBeUndefined()
     })
   })
 })

@@ -84,6 +84,6 @@ describe.skipIf(browserPath === undefined)('the console during an outage', () =>
     await gone(page, 'Some figures are old')
     const audit = await site.visit('audit?filter=todo', site.urlOf('n3'))
     await seen(audit, 'notes, key todo')
-    await seen(audit, '1 entry')
+    await expect(seen(audit, '1 entry')).resolves.toBeUndefined()
   })
 })

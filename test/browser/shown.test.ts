@@ -109,7 +109,7 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     troupe.queue(pages).work(({ value }) => value === 1 || fail())
     troupe.queue(books).work(() => undefined)
     await go(page, `message?queue=books&id=${flow.id}`)
-    await seen(page, 'only its dead letters are known: 1')
+    await expect(seen(page, 'only its dead letters are known: 1')).resolves.toBeUndefined()
     await page
       .getByRole('row', { name: /2 pages dead letter .* not now/ })
       .getByRole('link')
@@ -138,7 +138,7 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     await seen(page, /sleep, until \d+ \w+ 2\d\d\d, /)
     await row('signal wake unread')
     await go(page, 'run?workflow=backoff&id=a')
-    await seen(page, /step 'charge', next attempt at \d/)
+    await expect(seen(page, /step 'charge', next attempt at \d/)).resolves.toBeUndefined()
     await go(page, 'run?workflow=slow&id=a')
     await page.locator('.facts div', { hasText: 'Executes' }).getByText("step 'render'").waitFor()
     await row('step render running')
@@ -171,7 +171,7 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     await page.getByRole('region', { name: 'Call' }).getByText('"rows: xxx').waitFor()
     await page.locator('.contents').getByText('Result').click()
     await page.locator('.contents').getByText('"rows: xxx').waitFor()
-    await seen(page, 'This is the beginning of a value of 1.5 MB.')
+    await expect(seen(page, 'This is the beginning of a value of 1.5 MB.')).resolves.toBeUndefined()
   })
 
   test('an entity shows its failed cron timer, and Retry runs the handler once', async () => {
@@ -187,7 +187,7 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     isBroken = false
     await go(page, `message?${new URLSearchParams({ queue: timers.name, id: `${failed[0]}` })}`)
     for (const name of ['Retry', 'Retry']) await press(page, name)
-    await seen(page, 'this dead letter would run nothing')
+    await expect(seen(page, 'this dead letter would run nothing')).resolves.toBeUndefined()
     await press(page, 'Cancel')
     await go(page, 'entity?entity=meter&id=a')
     await row(/^read failed .* 29 2 \* .* [1-9] /)
