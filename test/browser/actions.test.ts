@@ -281,6 +281,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await button(other, 'Edit').waitFor(POLL)
       await go(other, 'audit?filter=green-tea')
       await other.getByRole('row', { name: /clerk PUT \/api\/value prices, key green-tea done/ }).waitFor(POLL)
+      expect((await troupe.map(defineMap('prices')).get('green-tea'))?.value).toBe(2)
       await other.context().close()
       await proxy.close()
     })

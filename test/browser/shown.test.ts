@@ -90,7 +90,7 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     await page.getByRole('link', { name: 'planned' }).click()
     await page.getByRole('button', { name: 'Run now' }).waitFor()
     await go(page, 'queue?queue=staffed')
-    await page.getByRole('table', { name: 'Workers' }).waitFor()
+    await expect.poll(() => page.getByRole('table', { name: 'Workers' }).count(), { timeout: TIMEOUT_MS }).toBe(1)
   })
 
   test('a lock names who waits for it', async () => {
@@ -98,7 +98,7 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     for (const value of ['bob', 'eve'])
       void troupe.lock('nightly-import-of-all-invoices', { value, timeout: Infinity }).catch(() => undefined)
     await go(page, 'locks')
-    await row(/ann .* 2 bob, eve/)
+    await expect(row(/ann .* 2 bob, eve/)).resolves.toBeUndefined()
   })
 
   test('a finished flow shows its dead child, and the child names its flow', async () => {
@@ -126,7 +126,7 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     await topic.reset('analytics-of-the-shop', 'earliest')
     await go(page, 'topic?topic=clicks')
     await press(page, 'Show payloads')
-    for (const text of ['"newest"', 'tenant: acme']) await seen(page, text)
+    for (const text of ['"newest"', 'tenant: acme']) await expect(seen(page, text)).resolves.toBeUndefined()
   })
 
   test('a run shows until when it sleeps or backs off, which step it executes, and its unread signal', async () => {

@@ -84,7 +84,7 @@ test('after a restoration, tables, lags and the audit count records, and not the
   expect(await copy.settled(topic.groups())).toMatchObject([{ group: 'shop', partitions: [{ lagRecords: 3 }] }])
   const audit = new Audit(storageOf(troupe), troupe)
   await copy.settled(audit.add(action(3)))
-  const pages = [0, 2].map((offset) => audit.page({ filter: '', offset, limit: 2 }, {}))
+  const pages = [0, 2].map((offset) => audit.page({ filter: '', offset, limit: 2 }, () => true, {}))
   expect((await copy.settled(Promise.all(pages))).map(({ items }) => items)).toEqual([
     [{ time: 3 }, { time: 2 }],
     [{ time: 1 }],

@@ -103,7 +103,10 @@ test('a refused request gets one entry, and a flood of them is counted', async (
   await pass(time, 60_000 - (time.wallTime() % 60_000))
   const body = { set: ['a', 'b', 'c'].map((map) => ({ map, key: 'k', value: 1 })) }
   for (let at = 0; at < 25; at++) await ask('POST /api/transaction', { ...by('eve', 'read', true), body })
-  expect((await entries()).map(({ count = 1 }) => count).sort()).toEqual([...Array(20).fill(1), 5])
+  expect((await entries()).map(({ count = 1 }) => count).sort((one, other) => one - other)).toEqual([
+    ...Array(20).fill(1),
+    5,
+  ])
 })
 
 test('a token sees and finds only the keys of the datasets that it may read', async () => {
