@@ -220,7 +220,7 @@ async function run(target: string, environment: Readonly<Record<string, string>>
       ['restore', backup, '--until', time, '--json', '--connect', ...spare.addresses],
       environment,
     )
-    expect(ended.code, ended.stderr).toBe(0)
+    assert.equal(ended.code, 0, ended.stderr)
     const { savedAt } = JSON.parse(ended.stdout)
     expect(savedAt <= time).toBe(true)
     const reader = await campaign.connect(spare.addresses)
