@@ -49,6 +49,8 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   ])("the console's page %s shows its data, and shows stored HTML as plain text", async (place, texts) => {
     await go(page, place)
     for (const text of texts) await seen(page, text)
+    // The title comes with the cluster's name, which may arrive after the page's own data.
+    await page.waitForFunction("document.title !== 'Troupe'")
     expect(await page.title()).toBe('test')
     expect(errors).toEqual([])
   })
