@@ -104,6 +104,15 @@ describe.skipIf(Postgres.programs() === undefined)(
         await expect.poll(() => sent, LONG_TIMEOUT).toEqual({ ...wanted, ann: 'set 1, set 2, ' })
       })
 
+      test('a leased key of a fed map ends after the move, also if no other key has a `ttl`', async () => {
+        const { source, target, before } = await pair(from, to)
+        await (await before.lease({ ttl: DAY })).set(defineMap('users', { feed: pages }), 'online', 7)
+        await move(source, target)
+        const after = await target.open()
+        await until(async () => (await after.map(users).get('online')) === undefined)
+        expect(await take(after, pages, 2)).toEqual([7, 7])
+      })
+
       test('keys keep their values and ends, revisions and tokens grow, and the source is barred', async () => {
         const { source, target, before } = await pair(from, to)
         const values = { 'a\0b': new Map([[1n, new Date(5)]]), '🙂': new Uint8Array(1_000_000), é: null }

@@ -23,7 +23,7 @@ export function keyPages(order: 'ASC' | 'DESC', condition: string, select: (rows
   return {
     quick: select(`${ofMap} AND key >= $2 AND key < $3`),
     exact: select(
-      `(SELECT coalesce(long_key, key) AS key, value, revision, expires_at FROM ${inRange} AND key ${isNear}) e`,
+      `(SELECT coalesce(long_key, key) AS key, value, revision, expires_at, lease FROM ${inRange} AND key ${isNear}) e`,
     ),
   }
 }

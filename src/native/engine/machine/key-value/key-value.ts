@@ -572,7 +572,8 @@ export class KeyValue {
     const { table = new Memtable(this.#hash) } = this.#openMap(reader, false)
     const ttlOf = (record: RecordNumber): number | undefined =>
       isHidden?.(DECODER.decode(table.keyOf(record))) === true ? undefined : this.#ttlOf(table, record)
-    return answerScan({ table, revision: this.#revision, cold: this.#cold, ttlOf }, reader, reply)
+    const expires = table.expires || this.isLeased !== undefined
+    return answerScan({ table, revision: this.#revision, cold: this.#cold, expires, ttlOf }, reader, reply)
   }
 
   /** See `ColdStore.overdueMs`. */

@@ -24,6 +24,8 @@ export interface Scanned {
   readonly revision: number
   /** The page ends early if it waits too long for this store. */
   readonly cold: ColdStore | undefined
+  /** Whether `ttlOf` may return more than 0. */
+  readonly expires: boolean
   /** Returns the remaining time of a record: 0 if it has no expiry, and undefined if it has expired. */
   readonly ttlOf: (record: RecordNumber) => number | undefined
 }
@@ -42,7 +44,7 @@ export function answerScan(scanned: Scanned, reader: ByteReader, reply: ByteWrit
   const reverse = reader.u8()
   const limit = Math.max(1, Math.min(reader.u32(), MOST_PAGE_ENTRIES))
   const byteLimit = Math.min(reader.u32(), MOST_PAGE_BYTES)
-  const hasTtl = readTtlFlag(reader) && table.expires
+  const hasTtl = readTtlFlag(reader) && scanned.expires
   if (reader.remaining > 0 || reverse > 1) return false
   const isReversed = reverse === 1
   const records: RecordNumber[] = []
