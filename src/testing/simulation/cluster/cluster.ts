@@ -380,7 +380,10 @@ export class SimulatedCluster implements Victim {
   }
 
   get hasOutdatedNode(): boolean {
-    return this.roster.present.some((site) => site.isOutdated || site.isReplaced || site.hasTwin)
+    // A lost vote may be on its way to another node than the new one. Until then, its group survives no further loss.
+    const lacksVote = ({ running }: Site): boolean =>
+      [...(running?.node.groups.values() ?? [])].some(({ core }) => core.configuration.incoming.length === 2)
+    return this.roster.present.some((site) => site.isOutdated || site.isReplaced || site.hasTwin || lacksVote(site))
   }
 
   /** Stops a node at once, and gives it an empty disk. */
