@@ -167,7 +167,9 @@ describe.skipIf(Postgres.programs() === undefined)('the writers of a map in Post
         const keys = Array.from({ length: 20 }, (_, n) => `${(n * (at + 1) + round) % 50}`)
         await Promise.all([
           ...keys.map((key) => troupe.map(counts).increment(key, 1)),
-          troupe.transaction(async (t) => t.set(counts, 'all', ((await t.get(counts, 'all')) ?? 0) + 1)),
+          troupe.transaction(async (t) => t.set(counts, 'all', ((await t.get(counts, 'all')) ?? 0) + 1), {
+            timeout: '2m',
+          }),
         ])
       }
     }

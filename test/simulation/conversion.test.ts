@@ -404,6 +404,8 @@ test('on a slow machine, the command prints its progress apart from its errors',
   let now = 0
   const slow = vi.spyOn(Date, 'now').mockImplementation(() => (now += 1000))
   onTestFinished(() => slow.mockRestore())
+  // A file would get only a few of the lines.
+  terminal.drawsProgress = true
   await printed('map convert counts --placement shop')
   expect(terminal.progress).toContain('[####################] 100%  verifying: 40 of 40 keys')
 })
