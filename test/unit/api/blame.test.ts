@@ -7,6 +7,7 @@ import type { TroupeParts } from '../../../src/api/runtime/parts.ts'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { defineWorkflow } from '../../../src/api/workflow/definition/define.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
+import type { Peer } from '../../../src/contract/contract.ts'
 import { slowDown } from '../../../src/platform/handler/slow-down.ts'
 import { Log } from '../../../src/telemetry/log/log.ts'
 import type { MemoryDriver } from '../../../src/testing/memory/memory.ts'
@@ -376,6 +377,33 @@ test('calls of entities succeed beside one that crashes its program, and that ca
   expect(poison).toMatchObject({ reason: { code: 'OUTCOME_UNKNOWN', message: expect.stringContaining('alone') } })
   expect(others).toMatchObject([{ value: 1 }, { value: 1 }, { value: 1 }])
   expect(seen.crashes).toBe(3)
+})
+
+test('a call of an entity outlasts any number of lost connections to a program that lives', async () => {
+  const { open, openWith, driver, until, pass, sleep } = openWorld()
+  const till = tillOf({ sleep, crash: never })
+  let reconnect = () => {}
+  const join: MemoryDriver['peers']['join'] = (name, info, handler) => {
+    const known = new Set<Peer>()
+    const joined = (peer: Peer): void => {
+      // The first connections lose the call, so that it begins as a suspect.
+      if (known.add(peer).size <= 2) peer.send = () => true
+      handler.joined(peer)
+    }
+    const noting = replacing(handler, { joined })
+    let membership = driver.peers.join(name, info, noting)
+    reconnect = () => {
+      membership.leave()
+      for (const peer of known) handler.left(peer)
+      membership = driver.peers.join(name, info, noting)
+    }
+    return membership
+  }
+  open(till)
+  const client = openWith({ driver: { ...driver, peers: { join } } })
+  const calls = Promise.allSettled([client.entity(till, 'one').with({ timeout: MINUTE }).add(false)])
+  for (let losses = 0; losses < 12; losses++) await pass(100).then(reconnect)
+  expect(await until(calls)).toMatchObject([{ value: 1 }])
 })
 
 test('timers fire beside one that crashes its program, and only that one becomes a dead letter', async () => {

@@ -12,6 +12,7 @@ import { SUSPECT_LOSSES } from '../../../contract/convention/message.ts'
 import type { TraceScope } from '../../../telemetry/trace/scope.ts'
 import { RETRY_MS } from '../peer/answered.ts'
 import type { EntityNetwork, OutgoingCall } from '../peer/network.ts'
+import type { OtherProgram } from '../peer/program.ts'
 import type { Abortable, DueTimer, Order, Request, Suspicion } from '../run/request.ts'
 import type { AwaitedCall, EntityRun } from '../run/run.ts'
 import type { StepCall } from '../run/steps.ts'
@@ -47,7 +48,7 @@ export interface Asked {
   readonly isQuery: boolean
 }
 
-const NOBODY: readonly string[] = Object.freeze([])
+const NOBODY: readonly never[] = Object.freeze([])
 /** The errors that can end a call before its entity has looked whether it has carried out the call already. */
 const REFUSALS = [
   'CLOSED',
@@ -93,7 +94,8 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
   later: Expiring | undefined
   isRepeat = false
   isAlone = false
-  #losses = 0
+  /** For each program that this call has lost, whether it has been silent since. */
+  #lost: readonly (() => boolean)[] = NOBODY
   since: WallMillis | undefined
   mayLinger = false
   /** Whether an earlier run of the caller may have made this step. */
@@ -135,7 +137,12 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
 
   /** A step is part of the run that makes it, and would wait for that run's turn. */
   get isSuspect(): boolean {
-    return this.#losses >= SUSPECT_LOSSES && this.#caller === undefined
+    return this.#lost.length >= SUSPECT_LOSSES && this.#losses >= SUSPECT_LOSSES && this.#caller === undefined
+  }
+
+  /** A program that speaks again has not crashed: it has handed its shard over, or lost a connection. */
+  get #losses(): number {
+    return this.#lost.filter((isSilent) => isSilent()).length
   }
 
   get suspicion(): Suspicion | undefined {
@@ -217,12 +224,13 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
     if (!this.isOver) this.#route.seek(this)
   }
 
-  lost(): void {
+  lost(program: OtherProgram): void {
     this.isRepeat = true
     this.mayLinger = true
-    this.#losses++
+    this.#lost = [...this.#lost, this.#route.network.silenceOf(program)]
     this.#leaveRun()
-    if (this.isAlone) this.reject(this.#crashed())
+    if (this.isAlone && this.#losses > SUSPECT_LOSSES) this.reject(this.#crashed())
+    this.isAlone = false
     if (!this.isOver) this.#route.send(this)
   }
 

@@ -223,9 +223,10 @@ export class EntityRouter implements Route, Caller, CallReceiver {
   }
 
   /** Sends calls again whose answer this program can no longer expect from another program. */
-  #recall({ sent }: OtherProgram, isMeant: (call: EntityCall) => boolean): void {
+  #recall(program: OtherProgram, isMeant: (call: EntityCall) => boolean): void {
+    const { sent } = program
     for (const [number, call] of sent)
-      if (call instanceof EntityCall && call.isOf(this) && isMeant(call) && sent.delete(number)) call.lost()
+      if (call instanceof EntityCall && call.isOf(this) && isMeant(call) && sent.delete(number)) call.lost(program)
   }
 
   moved(shard: number, from: OtherProgram | undefined): void {

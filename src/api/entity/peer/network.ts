@@ -138,6 +138,12 @@ export class EntityNetwork implements PeerHandler {
     return this.#programs.values()
   }
 
+  /** Returns a function that tells whether a program has been silent since now. */
+  silenceOf(lost: OtherProgram): () => boolean {
+    const { id, messages } = lost
+    return () => lost.messages === messages && !this.#programs.values().some((each) => each !== lost && each.id === id)
+  }
+
   /** Gives a call the number by which other programs recognise it, unless it has one. */
   number(call: Pick<OutgoingCall, 'number'>): void {
     if (call.number === 0) call.number = this.#open.begin()
@@ -250,7 +256,7 @@ export class EntityNetwork implements PeerHandler {
     this.directory.left(program)
     for (const name of program.offers.keys()) this.#receiverOf(name)?.ownership?.left(program.id)
     for (const { name } of this.#offers) this.#receiverOf(name)?.ownership?.reviewDivision()
-    for (const call of program.takeAllSent()) call.lost()
+    for (const call of program.takeAllSent()) call.lost(program)
     if (program.received.size === 0) return
     // The program can no longer cancel its calls, so a handler that never settles would block its entity for ever.
     const { clock, scheduler } = this.#parts
@@ -262,6 +268,7 @@ export class EntityNetwork implements PeerHandler {
   received(peer: Peer, bytes: Uint8Array): void {
     const program = this.#programs.get(peer)
     if (program === undefined) return
+    program.messages++
     const message = new ByteReader(bytes)
     while (message.remaining > 0) {
       const reader = new ByteReader(bytes, message.skipBlob(), message.at)

@@ -46,7 +46,7 @@ export interface Sent {
   /** Called when the program has not executed the call. */
   moved(): void
   /** Called when the program is lost, and may have carried out the call. */
-  lost(): void
+  lost(program: OtherProgram): void
 }
 
 export class OtherProgram extends PeerLink<Sent, Abortable & { readonly noted?: (() => void) | undefined }> {
@@ -57,6 +57,8 @@ export class OtherProgram extends PeerLink<Sent, Abortable & { readonly noted?: 
   readonly near: Map<string, ReadonlySet<number>> = new Map()
   /** The origin of the next call of the other program. */
   origin: CallOrigin = NO_ORIGIN
+  /** How many messages the other program has sent. */
+  messages = 0
   readonly #writer = new ByteWriter(1024)
   /** Where the present signal (a message to the other program) begins in the buffer. */
   #start = 0
