@@ -43,7 +43,8 @@ export async function send(
     throw noAnswer()
   })
   if (response.ok) return response
-  const error = errorOf(await response.json().catch(() => undefined), response.status)
+  // An answer that this page has cut off is not that of a proxy.
+  const error = errorOf(await response.json().catch(() => options.signal?.throwIfAborted()), response.status)
   // An application may lead to its login page instead of refusing the request.
   if ((response.status === 401 || response.type === 'opaqueredirect') && sent === token.peek()) refuse(error)
   throw error

@@ -49,9 +49,8 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   ])("the console's page %s shows its data, and shows stored HTML as plain text", async (place, texts) => {
     await go(page, place)
     for (const text of texts) await seen(page, text)
-    // The title comes with the cluster's name, which may arrive after the page's own data.
-    await page.waitForFunction("document.title !== 'Troupe'")
-    expect(await page.title()).toBe('test')
+    // The cluster's name may arrive after the page's own data, and a slow start is a problem that the title counts.
+    await expect.poll(() => page.title(), { timeout: TIMEOUT_MS }).toBe('test')
     expect(errors).toEqual([])
   })
 
@@ -62,7 +61,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await page.getByRole('button', { name: 'Show payloads and errors' }).click()
     await seen(page, '"note"')
     await seen(page, `Error: ${SCRIPT}`)
-    expect(await page.title()).toBe('test')
+    await expect.poll(() => page.title(), { timeout: TIMEOUT_MS }).toBe('test')
   })
 
   test('in the console, an action on a filtered list says how many messages it will change, and changes only those', async () => {
@@ -201,7 +200,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await page.getByRole('article').filter({ hasText: 'milk' }).getByRole('button', { name: 'Keep this value' }).click()
     await seen(page, 'No key has values in conflict.')
     expect((await notes.get('todo'))?.values).toEqual(['milk'])
-    expect(await page.title()).toBe('test')
+    await expect.poll(() => page.title(), { timeout: TIMEOUT_MS }).toBe('test')
   })
 
   test('the console deletes a key only after a question that names the key', async () => {
