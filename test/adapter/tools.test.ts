@@ -108,7 +108,8 @@ function testQueuesAndTopics(address: () => string): void {
     const settling = JSON.stringify({ receipt: messages[0].receipt, outcome: 'acknowledge' })
     expect(await ask(`POST /api/settle?queue=letters ${settling}`)).toMatchObject({ status: 200 })
     const { items } = JSON.parse((await ask('GET /api/audit')).text)
-    expect(items).toMatchObject([{ action: 'POST /api/messages', name: 'letters' }])
+    const sending = { action: 'POST /api/messages', name: 'letters' }
+    expect(items).toMatchObject([sending, { ...sending, error: 'FORBIDDEN', count: 1 }])
   })
 }
 
