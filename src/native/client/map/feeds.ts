@@ -1,9 +1,12 @@
 /** Sets and lists the feeds of maps. Each hash shard has all feeds, and sends the changes of its own keys. */
 
+import { Backoff } from '../../../base/backoff.ts'
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
+import { pause } from '../../../call/pause.ts'
+import { LONG_PAUSES } from '../../../call/retry.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, FedMap, MapFeed } from '../../../contract/contract.ts'
 import { ANSWER_HEAD_BYTES } from '../../format/command/command.ts'
@@ -48,17 +51,25 @@ export async function setFeed(
       )
     return told.every(({ status }) => status === 'duplicate')
   }
+  const isListed = async (asked: readonly number[]): Promise<boolean> =>
+    (await listFeeds(router, options, asked)).some(({ name }) => name === map)
   if (feed !== undefined) await targets().prepareTarget(feed.to, options)
   // A removal must not make an empty cluster look used, nor fail in one that cannot have feeds yet.
-  if (!feed && !removing.has(map) && !(await listFeeds(router, options, up)).some(({ name }) => name === map)) return
+  if (!feed && !removing.has(map) && !(await isListed(up))) return
   if (!feed) removing.add(map)
   if (await tell(up, announce)) return
   await tell(
     shards.filter((shard) => !up.includes(shard)),
     announce,
   )
-  await tell(shards, partOf('change'))
-  await tell(shards, partOf('settle'))
+  // Another program may set another feed meanwhile. Each one goes on until it has seen its own on all shards.
+  for (const backoff = new Backoff(LONG_PAUSES, router.random); ;) {
+    await tell(shards, partOf('change'))
+    await tell(shards, partOf('settle'))
+    if (feed ? await tell(shards, announce) : !(await isListed(shards))) break
+    await pause(router, backoff.next(), options.signal)
+    await tell(shards, announce)
+  }
   removing.delete(map)
 }
 

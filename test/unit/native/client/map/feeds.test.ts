@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest'
 import type { ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
+import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { MapFeed } from '../../../../../src/contract/contract.ts'
-import { setFeed } from '../../../../../src/native/client/map/feeds.ts'
+import { listFeeds, setFeed } from '../../../../../src/native/client/map/feeds.ts'
 import type { Router } from '../../../../../src/native/client/route/router.ts'
 import { Shard } from '../../../../../src/native/engine/machine/shard/shard.ts'
 import { FEED_COMMAND, FEEDS_QUERY } from '../../../../../src/native/format/command/feed.ts'
@@ -12,25 +13,29 @@ import { applyEntry, batchOf, bytes, command } from '../../engine/machine/operat
 const FEED = { to: { kind: 'queue', name: 'jobs', rules: undefined }, existing: false, isOfEntities: false } as const
 
 /** Three shards. The second one loses its majority after `left` commands. */
-function cluster() {
+function cluster(random = new SeededRandom(1)) {
   const shards = [new Shard(), new Shard(), new Shard()]
   const second = { left: Number.POSITIVE_INFINITY }
   const isDown = (number: number): boolean => number === 1 && second.left <= 0
   const ask = async (_verb: unknown, number: number, _options: unknown, encode: (writer: ByteWriter) => void) => {
     const [shard, body] = [shards[number] as Shard, bytes(encode)]
+    while (random.next() < 0.9) await Promise.resolve()
     if (isDown(number)) throw new TroupeError('TIMEOUT', 'no majority')
     if (body[0] === FEEDS_QUERY) return shard.query(body).slice()
     if (number === 1) second.left--
     return applyEntry(shard, batchOf(1, [command(FEED_COMMAND, encode)], LEVEL))[0]
   }
-  const router = { whenReady: async () => [0, 1, 2], isDown, ask } as unknown as Router
+  const at = (time: number, due: () => void) => setTimeout(due, time / 100)
+  const time = { clock: { now: () => 0 }, scheduler: { at } }
+  const router = { whenReady: async () => [0, 1, 2], isDown, ask, random, ...time } as unknown as Router
   const ports = { router, targets: () => ({ prepareTarget: async () => {} }), removing: new Set<string>() }
   const set = (feed?: MapFeed): Promise<boolean> =>
     setFeed(ports, 'stock', feed, {}).then(
       () => true,
       () => false,
     )
-  return { second, set }
+  const targets = () => Promise.all([0, 1, 2].map(async (at) => (await listFeeds(router, {}, [at]))[0]?.target))
+  return { second, set, targets }
 }
 
 test.each([0, 1, 2])('no attempt sets a new feed while a shard is down after %i commands', async (left) => {
@@ -46,7 +51,7 @@ test('a shard that is down holds up neither a feed that all have, nor the remova
   const { second, set } = cluster()
   second.left = 0
   expect(await set()).toBe(true)
-  second.left = 3
+  second.left = 4
   expect([await set(FEED), await set(FEED)]).toEqual([true, true])
 })
 
@@ -55,4 +60,16 @@ test.each([0, 1])('no attempt removes a feed while a shard is down after %i comm
   await set(FEED)
   second.left = left
   expect([await set(), await set(), await set(FEED)]).toEqual([false, false, false])
+})
+
+test.each([
+  ['another feed', { ...FEED, to: { ...FEED.to, name: 'other' } }],
+  ['none', undefined],
+])('all shards end with one feed if a program sets one while another sets %s', async (_, other) => {
+  for (let seed = 1; seed <= 60; seed++) {
+    const { set, targets } = cluster(new SeededRandom(seed))
+    await set({ ...FEED, to: { ...FEED.to, name: 'former' } })
+    expect(await Promise.all([set(FEED), set(other)])).toEqual([true, true])
+    expect(new Set(await targets()).size, `seed ${seed}`).toBe(1)
+  }
 })
