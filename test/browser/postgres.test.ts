@@ -100,7 +100,9 @@ test.skipIf(browserPath === undefined || Postgres.programs() === undefined)(
     await press('Close')
 
     await troupe.schedule(defineQueue('planned'), 'yearly', { every: '365d' }, { value: 1 })
+    troupe.queue(defineQueue('staffed')).work(() => undefined)
     await follow('Queues')
+    await page.getByRole('row', { name: /^staffed running/ }).waitFor()
     await follow('planned')
     for (const name of ['Run now', 'Run now', 'Close']) await press(name)
     await seen('Waiting 1')

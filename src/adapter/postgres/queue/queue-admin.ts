@@ -1,5 +1,6 @@
 /** Provides the state of queues in PostgreSQL, and the calls of operators. */
 
+import { compareKeys } from '../../../base/key/key-order.ts'
 import type {
   CallOptions,
   ConsumerStatus,
@@ -120,12 +121,17 @@ export class PostgresQueueAdmin implements QueueAdmin {
   async #stats(queue: string | null, options: CallOptions, key?: string): Promise<readonly NamedQueueStats[]> {
     const values = [queue, key === undefined ? null : bytesOf(key), MOST_HOLDS[queue === null ? 'overview' : 'stats']]
     const counts = await this.#parts.database.query<Counted>(options, COUNT, values)
-    const consumers = await this.#parts.database.query<CountedConsumer>(options, CONSUMERS, [queue])
+    const present = await this.#parts.database.query<CountedConsumer>(options, CONSUMERS, [queue])
+    const consumers = Map.groupBy(present, (each) => each.queue)
+    // A queue has a row only from its first message or rule on.
+    const unused = new Set(consumers.keys()).difference(new Set(counts.map(({ name }) => name)))
+    const all: Counted[] = [...counts, ...Array.from(unused, (name) => ({ name, ...NOTHING, ends: null, held: null }))]
+    all.sort((one, other) => compareKeys(one.name, other.name))
     const decoded = ([key, until]: HoldEnd): HoldEnd => [Buffer.from(key, 'hex').toString(), until]
-    return counts.map(({ ends, held, ...count }) => ({
+    return all.map(({ ends, held, ...count }) => ({
       ...count,
       ...heldStats(JSON.parse(ends ?? '[]').map(decoded), count.waiting, held ?? 0),
-      consumers: consumers.filter((each) => each.queue === count.name).map(({ queue: _queue, ...status }) => status),
+      consumers: (consumers.get(count.name) ?? []).map(({ queue: _queue, ...status }) => status),
     }))
   }
 }
