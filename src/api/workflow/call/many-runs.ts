@@ -14,7 +14,7 @@ import { decodeFailure } from '../../message/failure-record.ts'
 import { rateOf } from '../../message/queue.ts'
 import type { DeletedRuns, RunRetryOptions, RunState, RunSummary } from '../definition/handle.ts'
 import { checkLabel } from '../definition/limits.ts'
-import { type Head, hasEnded } from '../history/head.ts'
+import { type Head, hasEnded, RUN_STATES } from '../history/head.ts'
 import { indexPrefix } from '../history/index-entry.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
@@ -28,7 +28,15 @@ export type Action = RunAction | 'retry'
 const SELECTING = ['workflow', 'state', 'from', 'until', 'labels']
 const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, ...SELECTING])
 const RETRY_OPTIONS: ReadonlySet<string> = new Set([...OPTIONS, 'code', 'rate', 'onProgress'])
-const STATES: Record<string, RunState[]> = { resume: ['paused', 'stuck'], retry: ['failed', 'running', 'waiting'] }
+const OPEN = RUN_STATES.filter((state) => !hasEnded({ state }))
+/** The states of the runs that each action changes. */
+export const ACTION_STATES: Readonly<Record<Action, readonly RunState[]>> = {
+  cancel: OPEN,
+  kill: OPEN,
+  resume: ['paused', 'stuck'],
+  delete: RUN_STATES.filter((state) => hasEnded({ state })),
+  retry: ['failed', 'running', 'waiting'],
+}
 const AT_ONCE = 32
 /** The clocks of two programs differ by at most this time. */
 const SKEW_MS: Millis = 2000
@@ -75,7 +83,7 @@ export class ManyRuns {
   /** Resolves with the number of changed runs. */
   async order(onProgress?: RunRetryOptions['onProgress']): Promise<number> {
     if (onProgress !== undefined) checkFunction('onProgress', onProgress)
-    const states = this.#search.states.filter((state) => STATES[this.#action]?.includes(state) ?? !hasEnded({ state }))
+    const states = this.#search.states.filter((state) => ACTION_STATES[this.#action].includes(state))
     let total = 0
     await this.#reporting(async () => {
       if (onProgress !== undefined) for await (const _ of this.#scan(states)) total++

@@ -1,22 +1,13 @@
 /** Counts the runs that an action would change. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { ACTION_STATES, type Action } from '../../../api/workflow/call/many-runs.ts'
 import type { RunListOptions, RunState, RunSummary } from '../../../api/workflow/definition/handle.ts'
 import { badArgument, defined } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { LIST_RUNS } from '../../operation/workflows.ts'
 
 const CURSOR = /^(\d{1,15}),([^,]+),(.+)$/s
-const OPEN = ['queued', 'running', 'waiting', 'paused', 'stuck'] as const
-const STATES: Readonly<Record<RunsAction, readonly RunState[]>> = {
-  cancel: OPEN,
-  kill: OPEN,
-  resume: ['paused', 'stuck'],
-  delete: ['completed', 'failed', 'cancelled', 'killed'],
-  retry: ['failed', 'running', 'waiting'],
-}
-
-export type RunsAction = 'cancel' | 'kill' | 'resume' | 'delete' | 'retry'
 
 export interface RunSearch extends Pick<RunListOptions, 'after'> {
   readonly workflow?: string | undefined
@@ -42,11 +33,11 @@ export function searchOf({
 /** Yields the runs that an action would change, the newest first. */
 export async function* selectedRuns(
   troupe: Troupe,
-  action: RunsAction,
+  action: Action,
   search: RunSearch,
   options: CallOptions,
 ): AsyncGenerator<RunSummary> {
-  const state = STATES[action].filter((one) => search.state?.includes(one) !== false)
+  const state = ACTION_STATES[action].filter((one) => search.state?.includes(one) !== false)
   if (state.length === 0) return
   for await (const run of LIST_RUNS.call(troupe, { ...options, ...searchOf(search), state })) {
     const { error } = run

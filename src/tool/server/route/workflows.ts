@@ -1,6 +1,7 @@
 /** Routes that list, count and watch the runs of workflows, and change many at once. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { Action } from '../../../api/workflow/call/many-runs.ts'
 import type { RunSummary } from '../../../api/workflow/definition/handle.ts'
 import { invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
@@ -28,7 +29,7 @@ import { listed, listFields, sortedSlice } from './list.ts'
 import { routeOf } from './operation-route.ts'
 import { pageOf } from './page.ts'
 import { type Route, type Routes, route } from './route.ts'
-import { countOf, cursorOf, positionOf, type RunsAction, searchOf, selectedRuns } from './run-selection.ts'
+import { countOf, cursorOf, positionOf, searchOf, selectedRuns } from './run-selection.ts'
 import { onAll, onTroupe } from './targets.ts'
 import { BACKGROUND, retryInBackground } from './tasks.ts'
 
@@ -114,7 +115,7 @@ export const WORKFLOW_ROUTES: Routes = {
 }
 
 /** A token for only some workflows is refused, because it would change only a part of the runs. */
-function byLabel(action: RunsAction, operation: RunsOrder, own: Fields = {}): Route<ChangedRunsAnswer> {
+function byLabel(action: Action, operation: RunsOrder, own: Fields = {}): Route<ChangedRunsAnswer> {
   return routeOf(operation, onTroupe('admin', 'workflow'), {
     note: `${operation === RETRY_RUNS ? '' : 'It needs a `label`. '}Without \`workflow\`, the token needs the right for all workflows.`,
     query: { ...own, most: MOST },
