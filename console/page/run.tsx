@@ -74,9 +74,8 @@ function Run({ run, onCancelled }: { readonly run: RunAnswer; readonly onCancell
   const history = useHistory(run)
   const { events, total } = history
   const isActive = state === 'running' || state === 'waiting'
-  const open =
-    useLive<OpenCallsAnswer>(isActive ? `run/calls?${queryText({ workflow, id })}` : undefined).answer?.items ??
-    NO_CALLS
+  const { items: open = NO_CALLS, isUnknown } =
+    useLive<OpenCallsAnswer>(isActive ? `run/calls?${queryText({ workflow, id })}` : undefined).answer ?? {}
   const isPartial = total === undefined || events.length < total
   useEffect(() => onCancelled(events.some(({ type }) => type === 'cancel')), [events])
   const failures = useMemo(() => failuresOf(events), [events])
@@ -88,6 +87,7 @@ function Run({ run, onCancelled }: { readonly run: RunAnswer; readonly onCancell
         </p>
       )}
       {state in ADVICE && <Empty>{ADVICE[state]}</Empty>}
+      {isUnknown && <Empty>No program answers for this run, so its open calls are unknown.</Empty>}
       <Figures
         figures={[
           ['Duration', duration(Math.max(0, (hasEnded(state) ? changedAt : freshAt.value) - startedAt))],
@@ -186,6 +186,7 @@ function OpenCalls({ run: { state, waitsFor }, open }: Pick<PartProps, 'run'> & 
               </p>
             )
           })}
+          {waits.length >= SHOWN_CALLS && <p class="quiet">This list stops at {SHOWN_CALLS}.</p>}
         </Fact>
       )}
     </>

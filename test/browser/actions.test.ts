@@ -167,6 +167,18 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       expect((await sessions.get('ann'))?.ttl).toBeGreaterThan(86_400_000)
     })
 
+    test('a deletion does not reach a value that came while its dialog was open', async () => {
+      const sessions = troupe.map(defineMap('sessions'))
+      await sessions.set('bob', 'seen')
+      await go(page, 'map?map=sessions&key=bob')
+      await press(page, 'Delete')
+      await sessions.set('bob', 'newer')
+      await page.getByText('"newer"').first().waitFor({ state: 'attached', timeout: TIMEOUT_MS })
+      await press(page, 'Delete')
+      await page.getByRole('dialog').locator('.failed').waitFor({ timeout: TIMEOUT_MS })
+      expect((await sessions.get('bob'))?.value).toBe('newer')
+    })
+
     test.each([
       ['strong', {}],
       ['paxos', { consensus: 'paxos' }],

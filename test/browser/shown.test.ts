@@ -23,6 +23,7 @@ const fail = (): Promise<never> => Promise.reject(new Error('not now'))
 const sleeper = defineWorkflow('sleeper', (run) => run.sleep('800d'))
 const backoff = defineWorkflow('backoff', (run) => run.step('charge', fail, { retry: fixedDelay(3_600_000) }))
 const slow = defineWorkflow('slow', (run) => run.step('render', never))
+const many = defineWorkflow('many', (run) => Promise.all(Array.from({ length: 12 }, (_, at) => run.signal(`s${at}`))))
 const large = defineWorkflow('large', (run) => run.step('export', () => `rows: ${'x'.repeat(1_500_000)}`))
 const racer = defineWorkflow('racer', async (run) => {
   await run.race({ bid: run.step('bid', never), closed: run.sleep(200) })
@@ -63,7 +64,7 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
 
   beforeAll(async () => {
     site = await Site.open(1)
-    const workflows = [sleeper, backoff, slow, large, racer, stubborn]
+    const workflows = [sleeper, backoff, slow, many, large, racer, stubborn]
     troupe = await open({ connect: site.cluster.addresses, workflows, entities: [meter] })
     page = await site.visit()
     page.on('pageerror', (error) => errors.push(error.message))
@@ -142,6 +143,19 @@ describe.skipIf(browserPath === undefined)('the console shows what exists', () =
     await go(page, 'run?workflow=slow&id=a')
     await page.locator('.facts div', { hasText: 'Executes' }).getByText("step 'render'").waitFor()
     await row('step render running')
+  })
+
+  test('a run says where its list of waits stops, and when no program tells its open calls', async () => {
+    await troupe.workflow(many).start(undefined, { id: 'a' })
+    await go(page, 'run?workflow=many&id=a')
+    await seen(page, 'This list stops at 10.')
+    const left = defineWorkflow('left', (run) => run.step('render', never))
+    const program = await open({ connect: site.cluster.addresses, workflows: [left] })
+    await program.workflow(left).start(undefined, { id: 'a' })
+    await go(page, 'run?workflow=left&id=a')
+    await row('step render running')
+    await program.close()
+    await expect(seen(page, 'No program answers for this run')).resolves.toBeUndefined()
   })
 
   test('a run counts each failure of a step, and its timeline stays at a new attempt', async () => {

@@ -108,7 +108,7 @@ export const RUN_ROUTES: Routes = {
     summary: 'Tell which steps of a run execute, and when its waits and its pauses between attempts end.',
     access: READ,
     query: RUN,
-    answer: async ({ troupe }, { query, options }) => ({ items: await openCalls(troupe, query, options) }),
+    answer: ({ troupe }, { query, options }) => openCalls(troupe, query, options),
   }),
   'GET /api/run/value': route({
     summary: 'Show the beginning of a value whose event has only `valueBytes`.',

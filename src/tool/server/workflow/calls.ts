@@ -10,7 +10,7 @@ import { defined, LATEST_MS } from '../../../base/argument.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { notFound } from '../../operation/dataset.ts'
-import type { OpenCallItem } from '../schema/answer/workflows.ts'
+import type { OpenCallsAnswer } from '../schema/answer/workflows.ts'
 
 /** How long the program of a run may take to name its steps. */
 const ASKING_MS: Millis = 2_000
@@ -19,7 +19,7 @@ type Place = { readonly workflow: string; readonly id: string }
 type Open = readonly (readonly [key: string, isExecuting: boolean])[]
 
 /** A step stores nothing when it begins, so only its program knows of it. The history has the ends of waits and pauses. */
-export async function openCalls(troupe: Troupe, place: Place, options: CallOptions): Promise<readonly OpenCallItem[]> {
+export async function openCalls(troupe: Troupe, place: Place, options: CallOptions): Promise<OpenCallsAnswer> {
   const { head, records } = await readRun(storeOf(troupe, place), place.id, options)
   const ends = new Map<string, WallMillis>()
   for (const record of [...records, ...head.notes]) {
@@ -28,13 +28,14 @@ export async function openCalls(troupe: Troupe, place: Place, options: CallOptio
     else if (isOutcome(record)) ends.delete(record.call)
   }
   const run = troupe.workflow(place.workflow).run(place.id)
-  const open: Open =
+  const open: Open | undefined =
     head.state === 'running'
       ? await run
           .query<undefined, Open>(OPEN_CALLS_QUERY, undefined, { ...options, timeout: ASKING_MS })
-          .catch(() => [])
+          .catch(() => undefined)
       : [...ends.keys()].filter((key) => head.waitsFor.includes(callTitle(key))).map((key) => [key, false])
-  return open.map(([key, isExecuting]) => {
+  if (open === undefined) return { items: [], isUnknown: true }
+  const items = open.map(([key, isExecuting]) => {
     const until = ends.get(key) ?? Number.POSITIVE_INFINITY
     return {
       ...parseCall(key),
@@ -42,6 +43,7 @@ export async function openCalls(troupe: Troupe, place: Place, options: CallOptio
       ...defined({ until: isExecuting || until > LATEST_MS ? undefined : until }),
     }
   })
+  return { items }
 }
 
 /** @param of the key of a call, or `start` or `end` */

@@ -67,6 +67,12 @@ test('a search and the pages reach an entry behind 520 others', { tags: 'long' }
   for (const query of ['?filter=early', '?offset=520']) expect(await entries(query)).toMatchObject([{ by: 'early' }])
 })
 
+test('the audit keeps the newest 10,000 actions', { tags: 'long' }, async () => {
+  for (let at = 0; at < 10_050; at++) await ask(`PUT /api/value?map=users&key=${at}`, { body: 1 })
+  await pass(time, 60_000)
+  expect(await entries('?offset=9999')).toMatchObject([{ key: '50' }])
+})
+
 test('the actions of programs cost no record each, and are counted by token and minute apart from those of operators', async () => {
   await pass(time, 60_000 - (time.wallTime() % 60_000))
   const publish = vi.spyOn(driver.topics, 'publish')

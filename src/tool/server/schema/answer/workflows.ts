@@ -63,9 +63,11 @@ export interface RunEventItem extends Omit<RunEvent, 'value' | 'error'> {
   readonly error?: FailureRecord
 }
 
-/** The answer of `GET /api/run/calls`. It is empty if the program of a running run does not answer. */
+/** The answer of `GET /api/run/calls`. */
 export interface OpenCallsAnswer {
   readonly items: readonly OpenCallItem[]
+  /** Set if no program has answered for a running run. */
+  readonly isUnknown?: true
 }
 
 export interface OpenCallItem extends Required<Pick<RunEvent, 'kind' | 'name' | 'count'>> {
