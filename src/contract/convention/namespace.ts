@@ -7,6 +7,8 @@ import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 export const NAMESPACE_MARK = '~'
 /** In this namespace, lists have the full names of all namespaces. */
 export const ALL_NAMESPACES = '*'
+/** Matches the queues and topics that Troupe itself defines. */
+export const OWN_NAME: RegExp = /^(?:[\w.-]+~)?troupe\//
 
 /** Matches the beginning of a lock's full name. It begins with a mark too, because a lock may have any name. */
 const LOCK_OF_NAMESPACE = /^~[\w.-]+~/

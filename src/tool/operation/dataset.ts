@@ -24,6 +24,21 @@ export const KIND: Field<MapKind | undefined> = optionalChoice(
   'KIND',
 )
 
+/** Returns the names of the queues. An engine may not have one that has only workers or schedules, such as `wanted`. */
+export async function queueNames(
+  troupe: Pick<Troupe, 'cluster' | 'schedules'>,
+  wanted: string,
+  options: CallOptions,
+): Promise<readonly string[]> {
+  const stored = (await troupe.cluster.queues(options)).map(({ name }) => name)
+  if (stored.includes(wanted)) return stored
+  const [counted, schedules = []] = await Promise.all([
+    troupe.cluster.queueStats(options),
+    troupe.schedules.list(options).catch(ignoreUnsupported),
+  ])
+  return [...new Set([...counted.map(({ name }) => name), ...schedules.map(({ queue }) => queue)])]
+}
+
 /** The headers of a message or record. */
 export const HEADERS: Field<Readonly<Record<string, string>> | undefined> = {
   ...texts('Add a header. It can be repeated.', 'NAME=TEXT'),

@@ -10,6 +10,7 @@ import type {
   QueueStats,
 } from '../../../contract/contract.ts'
 import { type HoldEnd, heldStats, MOST_HOLDS, PAUSE_MS } from '../../../contract/convention/hold.ts'
+import { OWN_NAME } from '../../../contract/convention/namespace.ts'
 import { checkUnused } from '../../../contract/errors.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { bytesOf } from '../connection/encoding.ts'
@@ -124,7 +125,9 @@ export class PostgresQueueAdmin implements QueueAdmin {
     const present = await this.#parts.database.query<CountedConsumer>(options, CONSUMERS, [queue])
     const consumers = Map.groupBy(present, (each) => each.queue)
     // A queue has a row only from its first message or rule on.
-    const unused = new Set(consumers.keys()).difference(new Set(counts.map(({ name }) => name)))
+    const unused = new Set(consumers.keys().filter((name) => !OWN_NAME.test(name))).difference(
+      new Set(counts.map(({ name }) => name)),
+    )
     const all: Counted[] = [...counts, ...Array.from(unused, (name) => ({ name, ...NOTHING, ends: null, held: null }))]
     all.sort((one, other) => compareKeys(one.name, other.name))
     const decoded = ([key, until]: HoldEnd): HoldEnd => [Buffer.from(key, 'hex').toString(), until]

@@ -58,7 +58,7 @@ export class Definitions {
   /** The definitions whose comparison has not ended. */
   readonly #open = new Set<KnownMap>()
   /** The last feed that this program has named for each map. Each definition counts once, so that two do not take turns. */
-  readonly #feeds = new Map<string, string>()
+  readonly #feeds = new Map<string, { readonly text: string; readonly stored: Promise<void> }>()
   readonly #fed = new WeakSet<UsedDefinition>()
   #left = MOST_MAPS
   #isRunning = false
@@ -97,18 +97,19 @@ export class Definitions {
     const { name, feed } = definition
     const text = JSON.stringify(feed)
     this.#fed.add(definition)
-    if (this.#feeds.get(name) === text) return
-    this.#feeds.set(name, text)
+    const former = this.#feeds.get(name)
+    if (former?.text === text) return
     const map = knownMap(definition)
-    const gate = new Gate(map, this.#ports, feed)
+    const gate = new Gate(map, this.#ports, feed, former?.stored)
     if (!this.#seen.strong.has(name) && this.#left > 0) this.#compareLater(map)
     this.#seen.strong.set(name, gate)
-    gate.pass({ timeout: LONGEST_MS }).catch((error: unknown) => {
+    const stored = gate.pass({ timeout: LONGEST_MS }).catch((error: unknown) => {
       const { log, closed } = this.#ports
       if (closed.aborted || !isTroupeError(error)) return
       const message = `the feed of the map '${name}' cannot be set: ${error.message}`
       log.add({ level: 'error', module: 'map', code: error.code, message })
     })
+    this.#feeds.set(name, { text, stored })
   }
 
   #compareLater(map: KnownMap): void {

@@ -49,6 +49,7 @@ export interface GatePorts extends RetryPorts {
 
 export class Gate {
   readonly #feed: Feeding['feed']
+  readonly #after: Promise<void> | undefined
   readonly #map: MapIdentity
   readonly #ports: GatePorts
   /** Undefined before the first call. Also after a refusal, because a conversion may follow it. */
@@ -67,8 +68,10 @@ export class Gate {
     return followedDriver(gated, caches)
   })
 
-  constructor(map: MapIdentity, ports: GatePorts, feed?: Feeding['feed']) {
+  /** @param after settles when the feed of an earlier definition is set, so that the later one wins */
+  constructor(map: MapIdentity, ports: GatePorts, feed?: Feeding['feed'], after?: Promise<void>) {
     this.#feed = feed
+    this.#after = after
     this.#map = map
     this.#ports = ports
   }
@@ -102,6 +105,7 @@ export class Gate {
     const hidden = await retry(this.#ports, policy, closed, () => this.#hidden(timeout)).catch(() => [])
     const [feed, { name }] = [this.#feed, this.#map]
     const store = async (wanted: NonNullable<Feeding['feed']>): Promise<void> => {
+      await this.#after
       // The feed would send the copies.
       if (wanted !== false && this.#ports.driver.maps.setFeed !== undefined) await this.#refuseFilling(timeout)
       await storeFeed(this.#ports, name, wanted, CALL)

@@ -48,7 +48,7 @@ export interface Asked {
   readonly isQuery: boolean
 }
 
-const NOBODY: readonly never[] = Object.freeze([])
+const NOBODY: readonly string[] = Object.freeze([])
 /** The errors that can end a call before its entity has looked whether it has carried out the call already. */
 const REFUSALS = [
   'CLOSED',
@@ -94,8 +94,8 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
   later: Expiring | undefined
   isRepeat = false
   isAlone = false
-  /** For each program that this call has lost, whether it has been silent since. */
-  #lost: readonly (() => boolean)[] = NOBODY
+  /** Whether each program that this call has lost has been silent since, by its id. */
+  #lost: Map<string, () => boolean> | undefined
   since: WallMillis | undefined
   mayLinger = false
   /** Whether an earlier run of the caller may have made this step. */
@@ -137,12 +137,12 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
 
   /** A step is part of the run that makes it, and would wait for that run's turn. */
   get isSuspect(): boolean {
-    return this.#lost.length >= SUSPECT_LOSSES && this.#losses >= SUSPECT_LOSSES && this.#caller === undefined
+    return this.#losses >= SUSPECT_LOSSES && this.#caller === undefined
   }
 
   /** A program that speaks again has not crashed: it has handed its shard over, or lost a connection. */
   get #losses(): number {
-    return this.#lost.filter((isSilent) => isSilent()).length
+    return this.#lost?.values().reduce((sum, isSilent) => sum + Number(isSilent()), 0) ?? 0
   }
 
   get suspicion(): Suspicion | undefined {
@@ -227,7 +227,8 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
   lost(program: OtherProgram): void {
     this.isRepeat = true
     this.mayLinger = true
-    this.#lost = [...this.#lost, this.#route.network.silenceOf(program)]
+    this.#lost ??= new Map()
+    this.#lost.set(program.id, this.#route.network.silenceOf(program))
     this.#leaveRun()
     if (this.isAlone && this.#losses > SUSPECT_LOSSES) this.reject(this.#crashed())
     this.isAlone = false

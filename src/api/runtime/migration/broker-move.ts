@@ -3,6 +3,7 @@
 import { invalidArgument, unknownName } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { MarkSubject, NamedQueue, NamedTopic } from '../../../contract/contract.ts'
+import { OWN_NAME } from '../../../contract/convention/namespace.ts'
 import { requireFacet } from '../../../contract/middleware/complete.ts'
 import { abilityOf, usedBy } from '../../../contract/middleware/lacking.ts'
 import { lossesOfListeners, lossesOfQueue, sendQueue, usersOfQueue } from './broker-queues.ts'
@@ -11,7 +12,7 @@ import { isEqual, totalOf } from './digest.ts'
 import type { Moved } from './engine-move.ts'
 import { finalGroups } from './final-groups.ts'
 import { noteOf, SharedMigrationMark } from './marks.ts'
-import { OWN_NAME, type Plan } from './plan.ts'
+import type { Plan } from './plan.ts'
 import { type BrokerPorts, differs, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
 
 /** The full names of queues and topics. `'*'` stands for all, except for Troupe's own queues. */

@@ -4,6 +4,7 @@ import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { CallOptions, MapSize, MovedItem } from '../../../contract/contract.ts'
 import { isCatalogue } from '../../../contract/convention/catalogue.ts'
+import { OWN_NAME } from '../../../contract/convention/namespace.ts'
 import { movedFeed, noFeed } from '../../data/map/feed.ts'
 import { hasFacet, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
 
@@ -15,9 +16,6 @@ export interface Plan {
   /** The things that every such migration changes. */
   readonly changes: readonly string[]
 }
-
-/** Matches the queues and topics that Troupe itself defines. */
-export const OWN_NAME: RegExp = /^(?:[\w.-]+~)?troupe\//
 
 const CHANGES: readonly string[] = [
   'Keys get higher revisions, and messages get new ids. Watches cannot resume from their cursors.',

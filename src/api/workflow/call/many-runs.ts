@@ -101,7 +101,7 @@ export class ManyRuns {
 
   async delete(): Promise<DeletedRuns> {
     const { states } = this.#search
-    const finished = states.filter((state) => hasEnded({ state }))
+    const finished = states.filter((state) => ACTION_STATES.delete.includes(state))
     // The scan meets a run again if its state changes meanwhile.
     const remaining = new Set<string>()
     await this.#reporting(async () => {

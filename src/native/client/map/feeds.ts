@@ -5,6 +5,7 @@ import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
+import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { LONG_PAUSES } from '../../../call/retry.ts'
 import { allEnded } from '../../../call/steps.ts'
@@ -37,6 +38,7 @@ export async function setFeed(
   feed: MapFeed | undefined,
   options: CallOptions,
 ): Promise<void> {
+  const deadline = router.clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
   const shards = await router.whenReady(options)
   const partOf = (step: keyof typeof FEED_STEP): Part => feedPart(map, feed, shards.length, FEED_STEP[step])
   const announce = partOf('announce')
@@ -67,8 +69,13 @@ export async function setFeed(
     await tell(shards, partOf('change'))
     await tell(shards, partOf('settle'))
     if (feed ? await tell(shards, announce) : !(await isListed(shards))) break
+    if (router.clock.now() > deadline)
+      throw new TroupeError(
+        'TIMEOUT',
+        `another program sets the feed of the map '${map}': give all the same definition`,
+      )
     await pause(router, backoff.next(), options.signal)
-    await tell(shards, announce)
+    if (await tell(shards, announce)) break
   }
   removing.delete(map)
 }

@@ -10,6 +10,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { heldStats } from '../../../contract/convention/hold.ts'
 import { mergeConsumers } from '../../../contract/convention/message.ts'
+import { OWN_NAME } from '../../../contract/convention/namespace.ts'
 import { decodeOverview, encodeOverview, type OverviewAnswer, type StatsAnswer } from '../../format/command/queue.ts'
 import { type HeldFacts, type HeldPage, writeConsumersRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
@@ -43,7 +44,7 @@ export async function readOverview(
     queues.getOrInsert(stats.name, { stats: [], consumers: [] }).stats.push(stats)
   for (const { queue = '', ...consumer } of consumers) {
     // A worker of the application makes its queue known before the first message.
-    if (queue !== '' && !queue.includes('troupe/')) queues.getOrInsert(queue, { stats: [], consumers: [] })
+    if (queue !== '' && !OWN_NAME.test(queue)) queues.getOrInsert(queue, { stats: [], consumers: [] })
     queues.get(queue)?.consumers.push(consumer)
   }
   const now = router.clock.wallTime()

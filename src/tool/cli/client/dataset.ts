@@ -3,7 +3,7 @@
 import type { TroupeTopic } from '../../../api/message/topic.ts'
 import { invalidArgument, nearestName } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { definitionOf, KIND } from '../../operation/dataset.ts'
+import { definitionOf, KIND, queueNames } from '../../operation/dataset.ts'
 import type { Client } from '../line/command.ts'
 import type { Flags } from '../line/command-line.ts'
 import { flagsOf } from '../line/option-flag.ts'
@@ -15,19 +15,19 @@ const MEMBERS_MS = 5000
 export const KIND_FLAG: Flags = flagsOf({ kind: KIND })
 
 export async function checkQueue(client: Client, name: string, options: CallOptions): Promise<void> {
-  const known = await client.cluster.queues(options)
-  if (!known.some((queue) => queue.name === name)) throw unknown('queue', name, known)
+  const known = await queueNames(client, name, options)
+  if (!known.includes(name)) throw unknown('queue', name, known)
 }
 
 export async function knownTopic(client: Client, name: string, options: CallOptions): Promise<TroupeTopic<unknown>> {
   const known = await client.cluster.topics(options)
   const found = known.find((topic) => topic.name === name)
-  if (found === undefined) throw unknown('topic', name, known)
-  return client.topic(definitionOf(found))
+  if (found !== undefined) return client.topic(definitionOf(found))
+  const names = known.map((topic) => topic.name)
+  throw unknown('topic', name, names)
 }
 
-function unknown(kind: 'queue' | 'topic', name: string, known: readonly { readonly name: string }[]): Error {
-  const names = known.map((dataset) => dataset.name)
+function unknown(kind: 'queue' | 'topic', name: string, names: readonly string[]): Error {
   return invalidArgument(`there is no ${kind} '${name}'; ${nameHint(kind, name, names)}`)
 }
 

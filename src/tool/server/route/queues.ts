@@ -2,7 +2,7 @@ import type { ScheduleState } from '../../../api/message/schedule/schedule.ts'
 import { defined, invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
-import { notFound, QUEUE, queueNamed } from '../../operation/dataset.ts'
+import { notFound, QUEUE, queueNamed, queueNames } from '../../operation/dataset.ts'
 import { checkTimerLetter } from '../../operation/entities.ts'
 import { filled, flag, text } from '../../operation/field.ts'
 import {
@@ -57,11 +57,10 @@ export const QUEUE_ROUTES: Routes = {
       const [stats, all, known] = await Promise.all([
         perform(),
         schedulesOf(services, options),
-        services.troupe.cluster.queues(options),
+        queueNames(services.troupe, queue, options),
       ])
       const schedules = all.filter((schedule) => schedule.queue === queue)
-      if (schedules.length + stats.consumers.length === 0 && !known.some(({ name }) => name === queue))
-        throw notFound(`there is no queue '${queue}'`)
+      if (stats.consumers.length === 0 && !known.includes(queue)) throw notFound(`there is no queue '${queue}'`)
       return {
         ...queueItem({ name: queue, ...stats }),
         workers: stats.consumers,
@@ -118,7 +117,7 @@ export const QUEUE_ROUTES: Routes = {
       const { to } = call.query
       const isThere =
         to === undefined ||
-        (call.may('write', 'queue', to) && (await troupe.cluster.queues(call.options)).some(({ name }) => name === to))
+        (call.may('write', 'queue', to) && (await queueNames(troupe, to, call.options)).includes(to))
       if (!isThere) throw notFound(`there is no queue '${to}' to which you may send`)
       return inPortions(services, call, to === undefined ? 'redrive' : 'move', (range, options) =>
         changeSome({ ...call.query, ...range }, options, clock, call.perform),

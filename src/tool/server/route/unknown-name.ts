@@ -9,6 +9,7 @@ import { nearestName } from '../../../base/argument.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { queueNames } from '../../operation/dataset.ts'
 import { isGranted, type Kind } from '../access/grant.ts'
 import type { Warned } from '../schema/answer/basic.ts'
 import type { Answers } from '../schema/answer/table.ts'
@@ -82,7 +83,7 @@ async function namesOf(
   { kind, name }: { readonly kind: Kind; readonly name: string },
   options: CallOptions,
 ): Promise<readonly string[]> {
-  if (kind === 'queue') return (await troupe.cluster.queues(options)).map((queue) => queue.name)
+  if (kind === 'queue') return queueNames(troupe, name, options)
   if (kind === 'map')
     return (await mapNames.list(shortName(name), options)).flatMap((map) => [shortName(map.name), map.name])
   const [one] = await troupe.workflows.summary({ ...options, workflow: name, limit: 0 })

@@ -1,5 +1,6 @@
 /** The option `feed` of maps and entities, in the memory driver and on a node. */
 
+import { setTimeout } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import {
   defineEntity,
@@ -105,6 +106,18 @@ describe.each([
     expect((await read(troupe, 1))[0]).toEqual(['set', 'a', { coupon: 'a' }])
     expect((await read(troupe, 2))[1]).toEqual(['set', 'a', { coupon: 'b' }])
   })
+})
+
+test('of two definitions that a program uses at once, the feed of the later one stays', async () => {
+  const driver = memoryDriver()
+  const setFeed = driver.maps.setFeed?.bind(driver.maps)
+  driver.maps.setFeed = async (map, feed, options) => {
+    if (feed?.to.name === 'first') await setTimeout(50)
+    return setFeed?.(map, feed, options)
+  }
+  await using troupe = await open({ driver })
+  await Promise.all(['first', 'second'].map((to) => troupe.map(defineMap('stock', { feed: defineQueue(to) })).get('a')))
+  expect(await driver.maps.feeds?.({})).toMatchObject([{ target: 'second' }])
 })
 
 test('a conversion moves the feed, sends no copies, and refuses keys that would expire twice', {

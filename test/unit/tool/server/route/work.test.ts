@@ -333,6 +333,11 @@ describe('names that do not exist', () => {
     expect(await ask(place)).toMatchObject({ status: 200, body: { warning: expect.stringContaining(text) } })
   })
 
+  test('a queue that has only a schedule exists', async () => {
+    await get('PUT /api/schedule', '?queue=planned&id=yearly', { time: { every: 1e10 }, value: 1 })
+    expect(await get('GET /api/messages', '?queue=planned')).toEqual({ items: [], total: 0 })
+  })
+
   test('an empty answer about a queue that exists has no warning, and a warning suggests no name that the token may not read', async () => {
     await get('POST /api/messages', JOBS, { value: 1 })
     expect(await get('GET /api/messages', `${JOBS}&state=dead`)).toEqual({ items: [], total: 0 })
