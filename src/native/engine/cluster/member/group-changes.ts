@@ -24,6 +24,7 @@ export interface GroupChangesPorts {
   /** Whether a member has been silent for a while. Only the leader of the meta group knows that. */
   readonly isAway: (node: NodeId) => boolean
   readonly readiness: { hasCopy(peer?: NodeId): boolean }
+  readonly introductions: { isOutdated(node: NodeId): boolean }
   readonly requests: MemberRequests
   readonly manifest: { remember(facts: ReturnType<Groups['retire']>, then: () => void): void }
 }
@@ -143,10 +144,13 @@ export class GroupChanges {
     return false
   }
 
-  /** A node that stops gets no further vote. While moves are paused, a node only gets back a vote that it had. */
+  /**
+   * A node that stops gets no further vote. Nor does one with an outdated directory, because a restart would take all its
+   * votes again. While moves are paused, a node only gets back a vote that it had.
+   */
   #mayGetVote(id: GroupId, name: NodeId): boolean {
-    const { groups } = this.#ports
-    if (stoppingOf(groups.memberList).includes(name)) return false
+    const { groups, introductions } = this.#ports
+    if (stoppingOf(groups.memberList).includes(name) || introductions.isOutdated(name)) return false
     return id === META_GROUP || !groups.pace.rules.isPaused || groups.holders(id).includes(name)
   }
 

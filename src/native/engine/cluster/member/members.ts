@@ -34,6 +34,7 @@ export interface MembersPorts
     readonly isMixed: boolean
     readonly zones: Zones
     readonly addresses: ReadonlyMap<string, string>
+    isOutdated(node: NodeId): boolean
   }
   readonly transport: { readonly generations: ReadonlyMap<string, number> }
   readonly liveness: BridgePorts['liveness'] & { hasAnswered(node: NodeId): boolean }

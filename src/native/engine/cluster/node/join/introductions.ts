@@ -381,10 +381,13 @@ export class Introductions implements NodePart {
 
   /** Whether this node or a peer lacks data that it had confirmed, as far as this node knows. */
   isRecovering(node: NodeId): boolean {
-    const { isOutdated, damaged } = this.#manifest.facts
-    if (node === this.#settings.node) return isOutdated || damaged.length > 0
-    const received = this.#received.get(node)
-    return received?.past.isOutdated === true || (received?.damaged?.length ?? 0) > 0
+    const { damaged = [] } = (node === this.#settings.node ? this.#manifest.facts : this.#received.get(node)) ?? {}
+    return this.isOutdated(node) || damaged.length > 0
+  }
+
+  /** Whether this node or a peer still recovers from an older copy of its directory. */
+  isOutdated(node: NodeId): boolean {
+    return (node === this.#settings.node ? this.#manifest.facts : this.#received.get(node)?.past)?.isOutdated === true
   }
 
   /** Tells the replicas here which replicas of a peer may have lost entries since its last introduction. */

@@ -6,7 +6,8 @@ import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 
 const [SELF, SECOND, LEAVING, NEW] = ['n1', 'n2', 'n3', 'n4'] as NodeId[] as [NodeId, NodeId, NodeId, NodeId]
 
-test('a new replica that has restarted gets a vote only once it has all entries that were committed at its restart', () => {
+/** A leader whose group is to get a new voter. `reach` sets what that one has, and returns the number of changes. */
+function leading(outdated = new Set<NodeId>()) {
   const requests: unknown[] = []
   const peer = { node: NEW, match: 8, commit: 5 }
   const core = {
@@ -31,6 +32,7 @@ test('a new replica that has restarted gets a vote only once it has all entries 
     clock: { now: () => 0 },
     groups,
     readiness: { knowsOfRanges: false },
+    introductions: { isOutdated: (node: NodeId) => outdated.has(node) },
     liveness: { hasAnswered: () => true },
     requests: { tell: () => undefined },
   }
@@ -40,6 +42,19 @@ test('a new replica that has restarted gets a vote only once it has all entries 
     members.review()
     return requests.length
   }
+  return { requests, core, members, reach }
+}
+
+test('a node gets no further vote while it recovers from an older copy of its directory', () => {
+  const outdated = new Set([NEW])
+  const { reach } = leading(outdated)
+  expect(reach(10)).toBe(0)
+  outdated.clear()
+  expect(reach(10)).toBe(1)
+})
+
+test('a new replica that has restarted gets a vote only once it has all entries that were committed at its restart', () => {
+  const { requests, core, members, reach } = leading()
   expect(reach(5)).toBe(0)
   members.disconnected(NEW)
   core.commit = 100
