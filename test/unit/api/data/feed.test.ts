@@ -1,6 +1,5 @@
 /** The option `feed` of maps and entities, in the memory driver and on a node. */
 
-import { setTimeout } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import {
   defineEntity,
@@ -112,7 +111,7 @@ test('of two definitions that a program uses at once, the feed of the later one 
   const driver = memoryDriver()
   const setFeed = driver.maps.setFeed?.bind(driver.maps)
   driver.maps.setFeed = async (map, feed, options) => {
-    if (feed?.to.name === 'first') await setTimeout(50)
+    for (let calls = feed?.to.name === 'first' ? 50 : 0; calls > 0; calls--) await driver.maps.get(map, 'a', {})
     return setFeed?.(map, feed, options)
   }
   await using troupe = await open({ driver })

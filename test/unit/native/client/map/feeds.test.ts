@@ -25,7 +25,11 @@ function cluster(random = new SeededRandom(1)) {
     if (number === 1) second.left--
     return applyEntry(shard, batchOf(1, [command(FEED_COMMAND, encode)], LEVEL))[0]
   }
-  const at = (time: number, due: () => void) => setTimeout(due, time / 100)
+  // A millisecond is a turn of the promises.
+  const at = async (time: number, due: () => void): Promise<void> => {
+    for (let now = 0; now < time; now++) await Promise.resolve()
+    due()
+  }
   const time = { clock: { now: () => 0 }, scheduler: { at } }
   const router = { whenReady: async () => [0, 1, 2], isDown, ask, random, ...time } as unknown as Router
   const ports = { router, targets: () => ({ prepareTarget: async () => {} }), removing: new Set<string>() }

@@ -42,7 +42,7 @@ function leading(outdated = new Set<NodeId>()) {
     members.review()
     return requests.length
   }
-  return { requests, core, members, reach }
+  return { core, members, reach }
 }
 
 test('a node gets no further vote while it recovers from an older copy of its directory', () => {
@@ -54,7 +54,7 @@ test('a node gets no further vote while it recovers from an older copy of its di
 })
 
 test('a new replica that has restarted gets a vote only once it has all entries that were committed at its restart', () => {
-  const { requests, core, members, reach } = leading()
+  const { core, members, reach } = leading()
   expect(reach(5)).toBe(0)
   members.disconnected(NEW)
   core.commit = 100
