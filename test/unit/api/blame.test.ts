@@ -406,6 +406,51 @@ test('a call of an entity outlasts any number of lost connections to a program t
   expect(await until(calls)).toMatchObject([{ value: 1 }])
 })
 
+test('a call of an entity outlasts handovers in which each new owner speaks before the old one', async () => {
+  const { open, openWith, driver, until, pass, sleep } = openWorld()
+  const slow = new Set<Peer>()
+  // A link takes a second in each direction, from the client's first call on.
+  const join: MemoryDriver['peers']['join'] = (name, info, handler) => {
+    const joined = (peer: Peer): void => {
+      const send = peer.send.bind(peer)
+      peer.send = (bytes) => {
+        const copy = bytes.slice()
+        slow.add(peer)
+        void sleep(1000).then(() => send(copy))
+        return true
+      }
+      handler.joined(peer)
+    }
+    const received = (peer: Peer, bytes: Uint8Array): void => {
+      const copy = bytes.slice()
+      void sleep(slow.has(peer) ? 1000 : 0).then(() => handler.received(peer, copy))
+    }
+    return driver.peers.join(name, info, replacing(handler, { joined, received }))
+  }
+  const till = tillOf({ sleep, crash: never })
+  // A long job keeps each program alive while it drains.
+  const openBusy = (name: string): Troupe => {
+    const troupe = open(till)
+    const queue = troupe.queue(defineQueue<number>(name))
+    queue.work(() => sleep(MINUTE))
+    void queue.send(1)
+    return troupe
+  }
+  let owner = openBusy('first')
+  await pass(10_000)
+  const client = openWith({ driver: { ...driver, peers: { join } } })
+  const calls = Promise.allSettled([client.entity(till, 'one').with({ timeout: MINUTE }).add(false)])
+  // The first two programs hand over before the call arrives, and the third one while its answer is under way.
+  for (const wait of [200, 300, 2700]) {
+    await pass(wait)
+    const former = owner
+    owner = openBusy(`after-${wait}`)
+    void former.drain()
+  }
+  expect(await until(calls)).toMatchObject([{ value: 1 }])
+  expect(slow.size).toBe(4)
+})
+
 test('timers fire beside one that crashes its program, and only that one becomes a dead letter', async () => {
   const { client, until, pass, seen } = supervise((life) => ({ entities: [tillOf(life)] }))
   const till = tillOf()

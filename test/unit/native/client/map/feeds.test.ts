@@ -13,7 +13,7 @@ import { applyEntry, batchOf, bytes, command } from '../../engine/machine/operat
 const FEED = { to: { kind: 'queue', name: 'jobs', rules: undefined }, existing: false, isOfEntities: false } as const
 
 /** Three shards. The second one loses its majority after `left` commands. */
-function cluster(random = new SeededRandom(1)) {
+function cluster(random = new SeededRandom(1), clock = { now: () => 0 }) {
   const shards = [new Shard(), new Shard(), new Shard()]
   const second = { left: Number.POSITIVE_INFINITY }
   const isDown = (number: number): boolean => number === 1 && second.left <= 0
@@ -30,7 +30,7 @@ function cluster(random = new SeededRandom(1)) {
     for (let now = 0; now < time; now++) await Promise.resolve()
     due()
   }
-  const time = { clock: { now: () => 0 }, scheduler: { at } }
+  const time = { clock, scheduler: { at } }
   const router = { whenReady: async () => [0, 1, 2], isDown, ask, random, ...time } as unknown as Router
   const ports = { router, targets: () => ({ prepareTarget: async () => {} }), removing: new Set<string>() }
   const set = (feed?: MapFeed): Promise<boolean> =>
@@ -39,7 +39,7 @@ function cluster(random = new SeededRandom(1)) {
       () => false,
     )
   const targets = () => Promise.all([0, 1, 2].map(async (at) => (await listFeeds(router, {}, [at]))[0]?.target))
-  return { second, set, targets }
+  return { second, set, targets, ports }
 }
 
 test.each([0, 1, 2])('no attempt sets a new feed while a shard is down after %i commands', async (left) => {
@@ -76,4 +76,23 @@ test.each([
     expect(await Promise.all([set(FEED), set(other)])).toEqual([true, true])
     expect(new Set(await targets()).size, `seed ${seed}`).toBe(1)
   }
+})
+
+test('a program that loses against another feed gives up after its timeout, and says why', async () => {
+  let now = 0
+  const { ports } = cluster(undefined, { now: () => (now += 1000) })
+  const { ask } = ports.router
+  const rival = { ...ports, router: { ...ports.router } as Router }
+  const other = { ...FEED, to: { ...FEED.to, name: 'other' } }
+  let turn = Promise.resolve()
+  // The other program sets its feed again after each command.
+  ports.router.ask = (async (...given: Parameters<typeof ask>) => {
+    const answer = turn.then(() => ask(...given))
+    turn = answer.then(() => setFeed(rival, 'stock', other, { timeout: 1e9 }))
+    return turn.then(() => answer)
+  }) as typeof ask
+  await expect(setFeed(ports, 'stock', FEED, { timeout: 2500 })).rejects.toMatchObject({
+    code: 'TIMEOUT',
+    message: expect.stringContaining("another program sets the feed of the map 'stock'"),
+  })
 })
