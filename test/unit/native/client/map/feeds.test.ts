@@ -81,8 +81,8 @@ test.each([
 test('a program that loses against another feed gives up after its timeout, and says why', async () => {
   let now = 0
   const { ports } = cluster(undefined, { now: () => (now += 1000) })
-  const { ask } = ports.router
-  const rival = { ...ports, router: { ...ports.router } as Router }
+  const ask = ports.router.ask.bind(ports.router)
+  const rival = { ...ports, router: Object.assign(Object.create(ports.router) as Router, { ask }) }
   const other = { ...FEED, to: { ...FEED.to, name: 'other' } }
   let turn = Promise.resolve()
   // The other program sets its feed again after each command.
