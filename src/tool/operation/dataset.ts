@@ -26,17 +26,17 @@ export const KIND: Field<MapKind | undefined> = optionalChoice(
 
 /** Returns the names of the queues. An engine may not have one that has only workers or schedules, such as `wanted`. */
 export async function queueNames(
-  troupe: Pick<Troupe, 'cluster' | 'schedules'>,
+  troupe: Pick<Troupe, 'cluster' | 'queue' | 'schedules'>,
   wanted: string,
   options: CallOptions,
 ): Promise<readonly string[]> {
   const stored = (await troupe.cluster.queues(options)).map(({ name }) => name)
   if (stored.includes(wanted)) return stored
-  const [counted, schedules = []] = await Promise.all([
-    troupe.cluster.queueStats(options),
+  const [{ consumers }, schedules = []] = await Promise.all([
+    troupe.queue(queueNamed(wanted)).stats(options),
     troupe.schedules.list(options).catch(ignoreUnsupported),
   ])
-  return [...new Set([...counted.map(({ name }) => name), ...schedules.map(({ queue }) => queue)])]
+  return [...new Set([...stored, ...schedules.map(({ queue }) => queue), ...consumers.map(() => wanted)])]
 }
 
 /** The headers of a message or record. */

@@ -11,6 +11,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { type HoldEnd, heldStats, MOST_HOLDS, PAUSE_MS } from '../../../contract/convention/hold.ts'
 import { OWN_NAME } from '../../../contract/convention/namespace.ts'
+import { UNUSED_QUEUE } from '../../../contract/convention/unused-queue.ts'
 import { checkUnused } from '../../../contract/errors.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { bytesOf } from '../connection/encoding.ts'
@@ -63,7 +64,7 @@ export class PostgresQueueAdmin implements QueueAdmin {
 
   async stats(queue: string, options: CallOptions, key?: string): Promise<QueueStats> {
     const [found] = await this.#stats(queue, options, key)
-    if (found === undefined) return { ...NOTHING, consumers: [] }
+    if (found === undefined) return UNUSED_QUEUE
     const { name: _name, isFull: _isFull, ...stats } = found
     return stats
   }
@@ -128,7 +129,10 @@ export class PostgresQueueAdmin implements QueueAdmin {
     const unused = new Set(consumers.keys().filter((name) => !OWN_NAME.test(name))).difference(
       new Set(counts.map(({ name }) => name)),
     )
-    const all: Counted[] = [...counts, ...Array.from(unused, (name) => ({ name, ...NOTHING, ends: null, held: null }))]
+    const all: Counted[] = [
+      ...counts,
+      ...Array.from(unused, (name) => ({ name, ...UNUSED_QUEUE, ends: null, held: null })),
+    ]
     all.sort((one, other) => compareKeys(one.name, other.name))
     const decoded = ([key, until]: HoldEnd): HoldEnd => [Buffer.from(key, 'hex').toString(), until]
     return all.map(({ ends, held, ...count }) => ({
@@ -138,5 +142,3 @@ export class PostgresQueueAdmin implements QueueAdmin {
     }))
   }
 }
-
-const NOTHING = { waiting: 0, delayed: 0, leased: 0, dead: 0, isPaused: false, oldestWaitingMs: 0 }

@@ -2,6 +2,7 @@ import type { ScheduleState } from '../../../api/message/schedule/schedule.ts'
 import { defined, invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
+import { UNUSED_QUEUE } from '../../../contract/convention/unused-queue.ts'
 import { notFound, QUEUE, queueNamed, queueNames } from '../../operation/dataset.ts'
 import { checkTimerLetter } from '../../operation/entities.ts'
 import { filled, flag, text } from '../../operation/field.ts'
@@ -38,8 +39,6 @@ const CHANGING = {
   background: BACKGROUND,
 }
 
-const EMPTY = { waiting: 0, delayed: 0, leased: 0, dead: 0, isPaused: false, oldestWaitingMs: 0, consumers: [] }
-
 export const QUEUE_ROUTES: Routes = {
   'GET /api/queues': routeOf(LIST_QUEUES, onAll('queue'), {
     query: listFields('queue', 'waiting', 'delayed', 'leased', 'dead', 'oldestWaitingMs', 'consumers', 'isPaused'),
@@ -47,20 +46,21 @@ export const QUEUE_ROUTES: Routes = {
       const [stored, schedules] = await Promise.all([call.perform(), schedulesOf(services, call.options)])
       // An engine may know a queue only from its first message on.
       const names = new Set(schedules.map(({ queue }) => queue)).difference(new Set(stored.map(({ name }) => name)))
-      const planned = Array.from(names, (name) => ({ name, ...EMPTY }))
+      const planned = Array.from(names, (name) => ({ name, ...UNUSED_QUEUE }))
       return sortedSlice(listed('queue', [...stored, ...planned], call).map(queueItem), call.query)
     },
   }),
   'GET /api/queue': routeOf(COUNT_MESSAGES, onQueue('read'), {
     note: 'The answer also has the schedules of the queue.',
     answer: async ({ perform, query: { queue }, options }, services) => {
-      const [stats, all, known] = await Promise.all([
+      const [stats, all, stored] = await Promise.all([
         perform(),
         schedulesOf(services, options),
-        queueNames(services.troupe, queue, options),
+        services.troupe.cluster.queues(options),
       ])
       const schedules = all.filter((schedule) => schedule.queue === queue)
-      if (stats.consumers.length === 0 && !known.includes(queue)) throw notFound(`there is no queue '${queue}'`)
+      const isThere = stats.consumers.length + schedules.length > 0 || stored.some(({ name }) => name === queue)
+      if (!isThere) throw notFound(`there is no queue '${queue}'`)
       return {
         ...queueItem({ name: queue, ...stats }),
         workers: stats.consumers,

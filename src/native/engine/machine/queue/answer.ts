@@ -3,6 +3,7 @@
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { MOST_HOLDS } from '../../../../contract/convention/hold.ts'
+import { NO_MESSAGES } from '../../../../contract/convention/unused-queue.ts'
 import type { QueueCounts } from '../../../../contract/model/measures.ts'
 import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { writeOutcome } from '../../../format/command/child-loss.ts'
@@ -253,8 +254,6 @@ function encodeDone(reply: ByteWriter, id: number, result: Uint8Array): void {
   for (let left = 3; left > 0; left--) writeOptional(reply, undefined)
   writeOptional(reply, result)
 }
-
-export const NO_MESSAGES: QueueCounts = { waiting: 0, delayed: 0, leased: 0, dead: 0 }
 
 export function countsOf({ live, delayed, order, dead }: QueueState): QueueCounts {
   return { waiting: live.size - delayed - order.held, delayed, leased: order.held, dead: dead.size }

@@ -4,6 +4,7 @@ import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { backoffOf } from '../../../../contract/convention/attempts.ts'
 import { LISTENERS, noticeQueueOf } from '../../../../contract/convention/death-notice.ts'
 import { lossesOf } from '../../../../contract/convention/message.ts'
+import { NO_MESSAGES } from '../../../../contract/convention/unused-queue.ts'
 import type { QueueCounts } from '../../../../contract/model/measures.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { encodeChildLost } from '../../../format/command/child-loss.ts'
@@ -26,16 +27,7 @@ import {
   type Table,
   type Task,
 } from '../table/table.ts'
-import {
-  answerPiece,
-  answerQuery,
-  answerQueues,
-  countsOf,
-  NO_MESSAGES,
-  oldestWaiting,
-  sizesOf,
-  totalOf,
-} from './answer.ts'
+import { answerPiece, answerQuery, answerQueues, countsOf, oldestWaiting, sizesOf, totalOf } from './answer.ts'
 import { type Died, noticeOf } from './death-notice.ts'
 import { type CommandExecution, type Execution, executeCommand, purge, sendMessage } from './execute.ts'
 import { MemoryBodies } from './messages.ts'

@@ -264,7 +264,7 @@ describe('pages', () => {
     async function* peek({ after = '-1', limit = 0 }: PeekOptions) {
       yield* all.slice(Number(after) + 1, Number(after) + 1 + limit)
     }
-    vi.spyOn(api.troupe, 'queue').mockReturnValue({ peek } as never)
+    vi.spyOn(api.troupe, 'queue').mockReturnValue({ peek, stats: async () => ({ consumers: [] }) } as never)
     const first = await api.get('GET /api/messages', '?queue=jobs&filter=wanted')
     expect(first).toMatchObject({ items: [], total: 0, isTotalMinimum: true })
     const second = await api.get('GET /api/messages', `?queue=jobs&filter=wanted&after=${first.next}`)

@@ -2,6 +2,7 @@
 
 import type { Clock, Millis } from '../../../../../base/time.ts'
 import { isHiddenQueue } from '../../../../../contract/convention/death-notice.ts'
+import { NO_MESSAGES } from '../../../../../contract/convention/unused-queue.ts'
 import type { NodeMeasures, QueueTraffic } from '../../../../../contract/model/measures.ts'
 import { servingGroups } from '../../../../format/sharding/shard-map.ts'
 import type { Group } from '../../group/group.ts'
@@ -15,7 +16,7 @@ const GROUP_LIMIT = 200
 
 const COUNTS = ['waiting', 'delayed', 'leased', 'dead'] as const
 const TRAFFIC = ['sent', 'acknowledged', 'failed'] as const
-const NOTHING = { waiting: 0, delayed: 0, leased: 0, dead: 0, sent: 0, acknowledged: 0, failed: 0 }
+const NOTHING = { ...NO_MESSAGES, sent: 0, acknowledged: 0, failed: 0 }
 
 type Counts = Record<(typeof COUNTS)[number], number>
 
@@ -136,7 +137,7 @@ function* measureQueues(
   }
   const fullest = [...sizes].sort(([, a], [, b]) => b - a).slice(0, QUEUE_LIMIT)
   const queues = fullest.map(([queue]): Sum => ({ queue, ...NOTHING, oldestMs: 0 }))
-  const otherQueues = { waiting: 0, delayed: 0, leased: 0, dead: 0 }
+  const otherQueues = { ...NO_MESSAGES }
   for (const replica of all) {
     yield
     addTraffic(replica, queues)
