@@ -2,14 +2,16 @@
 
 import { type Query, queryText } from '../address.ts'
 import { type ApiError, call, isInDoubt } from './request.ts'
+import { onSignOut } from './token.ts'
 
 export interface Request {
   readonly query: Query
   readonly body?: string
 }
 
-/** The ids of the requests that may have taken effect, by their text. They outlive their dialogs and the token. */
+/** The ids of the requests that may have taken effect, by their text. They outlive their dialogs. */
 const doubts = new Map<string, string>()
+onSignOut(() => doubts.clear())
 
 /**
  * Sends a request with a new id. A request that is the same as one without an answer gets the id of that one.

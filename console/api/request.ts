@@ -28,7 +28,11 @@ export async function send(
   const sent = token.peek()
   if (refusal.peek() !== undefined || sent === undefined)
     throw new ApiError('UNAUTHENTICATED', 'There is no valid token.')
-  const headers = new Headers(user === undefined ? { authorization: `Bearer ${sent}` } : {})
+  const headers = new Headers(
+    user === undefined
+      ? { authorization: `Bearer ${sent}` }
+      : { 'troupe-user': encodeURIComponent(user.name.toWellFormed()) },
+  )
   // The body parser of an application would refuse a plain value, and round large numbers. It leaves this type alone.
   const type = user === undefined ? 'application/json' : 'application/vnd.troupe+json'
   if (options.body !== undefined) headers.set('content-type', type)

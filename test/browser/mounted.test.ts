@@ -84,6 +84,18 @@ describe.skipIf(browserPath === undefined)("the console under an application's p
     expect(await troupe.queue(emails).stats()).toMatchObject({ isPaused: true })
   })
 
+  test("a page hides its data once the session is another user's, and acts under no wrong name", async () => {
+    await page.goto(`${url}/login`, { waitUntil: 'commit' })
+    await page.getByText('Logged in as Änn').waitFor()
+    await page.goto(`${url}/admin/troupe/#/map?map=prices&key=tea`)
+    await press(page, 'Edit')
+    await page.getByLabel('Value as JSON').fill('7')
+    for (const session of users.keys()) users.set(session, 'bob')
+    await page.evaluate("document.querySelector('form.editor')?.requestSubmit()")
+    await page.getByText('Your login has ended').waitFor()
+    expect([await page.locator('textarea').count(), (await troupe.map(prices).get('tea'))?.value]).toEqual([0, 6])
+  })
+
   test('the page asks for a new login after a logout', async () => {
     await page.goto(`${url}/login`, { waitUntil: 'commit' })
     await page.getByText('Logged in as Änn').waitFor()

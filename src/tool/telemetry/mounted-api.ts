@@ -43,6 +43,10 @@ export class MountedApi {
   }
 
   async answer(request: HttpRequest, identity: Identity): Promise<HttpAnswer> {
+    // A page that stays open after another user's login must not go on with the former user's name and data.
+    const shown = request.header('troupe-user')
+    if (shown !== undefined && shown !== encodeURIComponent(identity.name.toWellFormed()))
+      throw new TroupeError('UNAUTHENTICATED', 'another user has logged in since this page was loaded: reload it')
     if (this.#services === undefined) await waitAtMost(this.ports, START_MS, this.#opened)
     const { clock } = this.ports
     const file = (): Promise<HttpAnswer | undefined> => this.#file(request, identity)
