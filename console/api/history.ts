@@ -21,10 +21,12 @@ const PAGE_EVENTS = 10_000
 const STAMP_EVENTS = 10
 const RETRY_MS = 2_000
 
-export function useHistory({ workflow, id }: Pick<RunItem, 'workflow' | 'id'>): History {
+export function useHistory({ workflow, id, changedAt }: Pick<RunItem, 'workflow' | 'id' | 'changedAt'>): History {
   const [history, setHistory] = useState<History>({ events: [] })
   const { events } = history
-  const isWhole = events.at(-1)?.type === 'end'
+  const last = events.at(-1)
+  // A retry gives a failed run a fresh history.
+  const isWhole = last?.type === 'end' && last.at >= changedAt
   const newest = `run/history?${queryText({ workflow, id, order: 'desc', limit: STAMP_EVENTS })}`
   const stamp = JSON.stringify(useLive<HistoryAnswer>(isWhole ? undefined : newest).answer ?? null)
   const isBehind = !isWhole && history.stamp !== stamp

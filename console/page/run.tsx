@@ -224,7 +224,7 @@ function Contents({ run, events }: PartProps): VNode {
         </EventContent>
       )}
       {last?.type === 'end' && (
-        <EventContent key="end" run={run} event={last}>
+        <EventContent key={`end ${last.at}`} run={run} event={last}>
           <b>{run.state === 'completed' ? 'Result' : 'Error'}</b>
         </EventContent>
       )}

@@ -61,19 +61,18 @@ interface GroupProps {
   readonly group: GroupItem
 }
 
-function Group({ topic, group: { group, partitions } }: GroupProps): VNode {
+function Group({ topic, group: { group, members, partitions } }: GroupProps): VNode {
   const has = useEngineHas()
   const behind = partitions.reduce((sum, { lagRecords }) => sum + lagRecords, 0)
   const lagMs = Math.max(0, ...partitions.map((partition) => partition.lagMs))
-  const members = new Set(partitions.map(({ member }) => member).filter((member) => member !== undefined))
   return (
     <details class="group">
       <summary>
         <b class="name">{group}</b>
-        {members.size === 0 ? (
+        {members === 0 ? (
           <State tone={behind > 0 ? 'bad' : 'quiet'}>no members</State>
         ) : (
-          <State tone="good">{counted(members.size, 'member')}</State>
+          <State tone="good">{counted(members, 'member')}</State>
         )}
         <span>{behind === 0 ? 'has read everything' : `${counted(behind, 'record')} behind`}</span>
         {behind > 0 && <Span ms={lagMs} />}
@@ -84,7 +83,7 @@ function Group({ topic, group: { group, partitions } }: GroupProps): VNode {
         items={partitions}
         keyOf={({ partition }) => `${partition}`}
       />
-      {members.size === 0 && has('topics.deleteGroup') && <ActionButton action={deleting(topic, group)} />}
+      {members === 0 && has('topics.deleteGroup') && <ActionButton action={deleting(topic, group)} />}
     </details>
   )
 }

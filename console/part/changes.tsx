@@ -5,7 +5,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { EntryChange } from '../../src/tool/server/schema/answer/maps.ts'
 import { queryText } from '../address.ts'
 import { readEvents } from '../api/events.ts'
-import { ApiError, send } from '../api/request.ts'
+import { ApiError, noAnswer, send } from '../api/request.ts'
 import { Failed } from './failure.tsx'
 import { type Column, Table } from './table.tsx'
 import { Empty, State, Time, type Tone } from './text.tsx'
@@ -17,6 +17,7 @@ interface Seen extends EntryChange {
 }
 
 const KEPT = 200
+const AGAIN_MS = 1_000
 const TONES: Readonly<Record<EntryChange['type'], Tone>> = { set: 'good', delete: 'warning', expired: 'quiet' }
 
 interface ChangesProps {
@@ -28,33 +29,46 @@ interface ChangesProps {
 export function Changes({ map, kind, prefix }: ChangesProps): VNode {
   const [changes, setChanges] = useState<readonly Seen[]>([])
   const [error, setError] = useState<ApiError>()
+  /** When the watch was last interrupted. */
+  const [gapAt, setGapAt] = useState<number>()
   useEffect(() => {
     const stop = new AbortController()
     const { signal } = stop
+    let timer: ReturnType<typeof setTimeout> | undefined
     setChanges([])
     setError(undefined)
+    setGapAt(undefined)
     const follow = async (): Promise<void> => {
       const response = await send('GET', `watch?${queryText({ map, kind, prefix })}`, { signal })
+      setError(undefined)
       for await (const change of readEvents(response, () => undefined)) {
         const seen = { ...(change as EntryChange), at: Date.now() }
         setChanges((known) => [{ ...seen, number: (known[0]?.number ?? 0) + 1 }, ...known.slice(0, KEPT - 1)])
       }
-      throw new ApiError('CLOSED', 'The node has ended this watch. Watch again to continue.')
     }
-    follow().catch((cause: unknown) => {
-      if (!signal.aborted)
-        setError(
-          cause instanceof ApiError ? cause : new ApiError('NO_ANSWER', 'The watch was cut. Watch again to continue.'),
-        )
-    })
-    return () => stop.abort()
+    const again = (cause?: unknown): void => {
+      if (signal.aborted) return
+      if (cause !== undefined) setError(cause instanceof ApiError ? cause : noAnswer())
+      setGapAt(Date.now())
+      timer = setTimeout(() => follow().then(again, again), AGAIN_MS)
+    }
+    follow().then(again, again)
+    return () => {
+      stop.abort()
+      clearTimeout(timer)
+    }
   }, [map, kind, prefix])
   return (
     <section>
       <h2>Changes</h2>
       {error !== undefined && <Failed error={error} />}
+      {gapAt !== undefined && (
+        <p class="note">
+          The watch was interrupted, last at <Time at={gapAt} />. Changes of such times are missing.
+        </p>
+      )}
       {changes.length === 0 ? (
-        <Empty>Nothing has changed since you watch.</Empty>
+        gapAt === undefined && <Empty>Nothing has changed since you watch.</Empty>
       ) : (
         <Table caption="Changes" columns={COLUMNS} items={changes} keyOf={({ number }) => `${number}`} />
       )}

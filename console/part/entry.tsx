@@ -115,22 +115,25 @@ function Editor({ place: given, entry, done }: EditorProps): VNode {
   const [opened] = useState(entry)
   const [text, setText] = useState(textOf(opened))
   const first = firstChoice(place.kind, opened)
-  const [expiry, setExpiry] = useState<Expiry>({ choice: first, text: '' })
+  const [chosen, setExpiry] = useState<Expiry>({ choice: first, text: '' })
   /** The entry that another writer has stored under the key. */
   const [rival, setRival] = useState<{ readonly key: string; readonly entry: EntryItem | undefined }>()
   const form = useRef<HTMLFormElement>(null)
   useLayoutEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), [])
   const { isBusy, error, run } = useChange()
   const isContested = rival?.key === key
+  const seen = isContested ? rival.entry : opened
+  // A key that has expired meanwhile has no expiry to keep, and must not stay for ever.
+  const offered = first === 'keep' && seen?.ttl === undefined ? 'after' : first
+  const expiry = chosen.choice === first ? { ...chosen, choice: offered } : chosen
   const problem = key === '' ? 'Enter a key.' : problemOf(text, expiry)
   const save = async (): Promise<void> => {
     try {
-      await write(place, { seen: isContested ? rival.entry : opened, text, expiry })
+      await write(place, { seen, text, expiry })
     } catch (cause) {
       if ((cause as ApiError).code !== 'CONFLICT') throw cause
       const present = await read(place)
-      if (queryText(conditionOf(place, present)) === queryText(conditionOf(place, isContested ? rival.entry : opened)))
-        throw cause
+      if (queryText(conditionOf(place, present)) === queryText(conditionOf(place, seen))) throw cause
       // After a lost answer, the rival may be the user's own write.
       if (!(error && isInDoubt(error) && text !== textOf(opened) && textOf(present) === jsonText(JSON.parse(text), 2)))
         return setRival({ key, entry: present })
@@ -157,7 +160,7 @@ function Editor({ place: given, entry, done }: EditorProps): VNode {
         Value as JSON
         <textarea rows={14} value={text} spellcheck={false} onInput={(event) => setText(event.currentTarget.value)} />
       </label>
-      {place.kind !== 'paxos' && <ExpiryField expiry={expiry} first={first} change={setExpiry} />}
+      {place.kind !== 'paxos' && <ExpiryField expiry={expiry} first={offered} change={setExpiry} />}
       <p class="note" role={problem === undefined ? undefined : 'alert'}>
         {problem ?? `Writes “${key}” in the map “${place.map}”.`}
       </p>

@@ -169,6 +169,7 @@ function partitionItem({ partition, first, end, records, bytes, newest }: Partit
 function groupItem({ group, members: all, partitions }: GroupOffsets): GroupItem {
   return {
     group,
+    members: all.length,
     partitions: partitions.map((progress) => {
       const { partition, committed, end, lagMs } = progress
       const member = all.find((each) => each.partitions.includes(partition))?.member

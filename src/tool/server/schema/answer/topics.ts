@@ -33,6 +33,8 @@ export interface PartitionItem {
 
 export interface GroupItem {
   readonly group: string
+  /** The number of members, with those that have no partition. */
+  readonly members: number
   readonly partitions: readonly {
     readonly partition: number
     /** The member of the consumer group that reads this partition. */
