@@ -27,7 +27,7 @@ export function AuditPage(): VNode {
           <Failed error={PARTIAL} />
         ) : (
           <p class="note">
-            It keeps the latest 10,000 actions for 90 days. Those of programs are counted by the minute.
+            It keeps at least the latest 5,000 actions for 90 days. Those of programs are counted by the minute.
           </p>
         )
       }
@@ -54,7 +54,12 @@ const COLUMNS: readonly Column<AuditItem>[] = [
   {
     title: 'Outcome',
     width: 170,
-    cell: ({ error }) => (error === undefined ? <State tone="good">done</State> : <State tone="bad">{error}</State>),
+    cell: ({ error }) =>
+      error === 'OUTCOME_UNKNOWN' ? (
+        <State tone="warning">begun, end unknown</State>
+      ) : (
+        <State tone={error === undefined ? 'good' : 'bad'}>{error ?? 'done'}</State>
+      ),
   },
   {
     title: 'Changed',

@@ -107,6 +107,7 @@ function clearing(map: string, kind: string, isListed: boolean): Action {
     query: { map, kind },
     done: (changed) => `${counted(changed, 'key')} deleted.`,
     confirm: map,
+    mayDouble: true,
     isDangerous: true,
   }
 }

@@ -51,7 +51,7 @@ export interface Action {
   readonly asks?: readonly Asked[]
   /** Makes the body or further parameters. An action that creates something sends `id`, which its repeats share. */
   readonly request?: (typed: Typed, id: string) => Partial<Request>
-  /** Whether the engine cannot recognise a repeat. */
+  /** Whether the server cannot recognise a repeat. */
   readonly mayDouble?: boolean
   /** Whether `CONFLICT` after a lost answer means that the first request has succeeded. */
   readonly isUnique?: boolean
@@ -124,7 +124,7 @@ function Question({ action, close }: QuestionProps): VNode {
   const facts = {
     Cluster: cluster?.cluster ?? '',
     ...action.facts,
-    ...(total !== undefined && { Number: count(total) }),
+    ...(total !== undefined && question !== action.question && { Number: count(total) }),
   }
   const isCounting = selection !== undefined && !isNamed(selected)
   const obstacle = fields.map((asked) => problemOf(asked, typed[asked.name])).find(Boolean)
@@ -203,10 +203,10 @@ interface RefusalProps {
   readonly uncounted: ApiError | undefined
 }
 
-function Refusal({ action: { mayDouble, selection, conflict }, error, uncounted }: RefusalProps): VNode {
+function Refusal({ action: { mayDouble, selection, conflict, question }, error, uncounted }: RefusalProps): VNode {
   const repeat = mayDouble
-    ? 'Look before you repeat it: this engine would do it twice.'
-    : 'It is safe to repeat it in this tab. After a reload, or anywhere else, look first.'
+    ? 'Look before you repeat it: it would be done again.'
+    : 'It is safe to repeat it now, in this dialog. Later or anywhere else, look first.'
   return (
     <div role="alert">
       {uncounted !== undefined && <Failed error={uncounted} />}
@@ -215,7 +215,7 @@ function Refusal({ action: { mayDouble, selection, conflict }, error, uncounted 
       )}
       {error !== undefined && isInDoubt(error) && (
         <p class="note">
-          The action may have been done{selection && ', or a part of it'}. {repeat}
+          The action may have been done{selection && typeof question !== 'string' && ', or a part of it'}. {repeat}
         </p>
       )}
     </div>
@@ -247,7 +247,7 @@ function Progress({ action, id, finish }: ProgressProps): VNode {
   const seen = useRef<TaskItem>(undefined)
   seen.current = task ?? seen.current
   useEffect(() => {
-    if (task?.state === 'done') finish(action.done(task.changed, {}))
+    if (task?.state === 'done') finish(action.done(task.changed, task))
     if (task?.state === 'stopped') finish(`Stopped. ${action.done(task.changed, {})}`)
   }, [task?.state])
   if (isLost.value || (task === undefined && seen.current !== undefined)) {
@@ -269,7 +269,7 @@ function Progress({ action, id, finish }: ProgressProps): VNode {
   )
 }
 
-/** Runs an action. The server does one on many messages in the background. */
+/** Runs an action. The server does one on many things in the background. */
 function perform(action: Action, typed: Typed, selected: SelectionAnswer | undefined): Promise<Result> {
   const { method = 'POST', path, selection, asks, request } = action
   const requestOf = (id: string): Request => {

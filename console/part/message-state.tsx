@@ -75,9 +75,17 @@ export function RetryButton({ queue, id, isHidden = false }: MessagePlace & { re
     label: 'Retry',
     question: 'Deliver this message now?',
     facts: { Queue: queue, Message: id },
+    selection: {
+      noun: 'message',
+      path: 'message',
+      query: () => ({ queue, id }),
+      read: ({ diedAt, dueAt }: MessageItem) => ({ total: 1, shown: `${diedAt ?? dueAt}` }),
+      bounds: ({ shown }) => ({ shown }),
+    },
     path: 'queue/retry',
     query: { queue, id },
-    done: (changed) => (changed === 0 ? 'The message is gone, or a worker has it.' : 'The message waits for a worker.'),
+    done: (changed) =>
+      changed === 0 ? 'The message is gone, or has been delivered meanwhile.' : 'The message waits for a worker.',
   }
   return <ActionButton isHidden={isHidden} action={action} />
 }

@@ -25,6 +25,7 @@ export function RunActions({ run, isCancelled }: { readonly run: RunAnswer; read
           ...about(run, 'resume', 'The run tries again where it has stopped.'),
           label: 'Resume',
           question: 'Resume this run?',
+          mayDouble: true,
           done: (changed) => (changed === 0 ? 'The run is not paused or stuck any more.' : 'The run tries again.'),
         }}
       />
@@ -102,15 +103,16 @@ function runsOf(filters: Filters, action: string, noun: string): Selection {
     path: 'runs/selection',
     query: ({ code }) => ({ ...filters, action, code }),
     bounds: ({ shown, total }) => ({
-      until: shown,
+      shown,
       most: action === 'delete' || total <= MOST_RECOUNTED ? total : undefined,
+      background: true,
     }),
   }
 }
 
 function restOf({ remaining = 0, halted = 0 }: Partial<ChangedRunsAnswer>): string {
   if (halted > 0) return ` Still paused or stuck: ${count(halted)}. Resume or kill these.`
-  return remaining > 0 ? ` Not finished, and so still there: ${count(remaining)}.` : ''
+  return remaining > 0 ? ` Not finished at the count, and so still there: ${count(remaining)}.` : ''
 }
 
 function startOf(time: string): string {
@@ -135,7 +137,7 @@ export function SelectionActions({ selection }: { readonly selection: Filters })
           ...RETRYING,
           selection: runsOf(selection, 'retry', 'run'),
           facts: { ...facts, Effect: RETRY_EFFECT },
-          query: { ...selection, background: true },
+          query: selection,
         }}
       />
       {label !== undefined &&

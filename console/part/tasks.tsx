@@ -11,7 +11,16 @@ import { Button, useChange } from './button.tsx'
 import { Failed } from './failure.tsx'
 import { State, Time, type Tone } from './text.tsx'
 
-const TITLES = { redrive: 'Sending back', move: 'Moving', purge: 'Removing', retry: 'Retrying' } as const
+const TITLES: Readonly<Record<TaskItem['action'], string>> = {
+  redrive: 'Sending back',
+  move: 'Moving',
+  purge: 'Removing',
+  retry: 'Retrying',
+  cancel: 'Cancelling',
+  kill: 'Killing',
+  resume: 'Resuming',
+  delete: 'Deleting',
+}
 const TONES: Readonly<Record<TaskItem['state'], Tone>> = {
   running: 'good',
   done: 'quiet',
@@ -19,7 +28,7 @@ const TONES: Readonly<Record<TaskItem['state'], Tone>> = {
   failed: 'bad',
 }
 
-/** A task without a queue retries runs: those of one workflow, or of all. */
+/** A task without a queue changes runs: those of one workflow, or of all. */
 export type TaskPlace = Readonly<Partial<Record<'queue' | 'workflow', string | undefined>>>
 
 export function useTasks({ queue, workflow }: TaskPlace): Live<TasksAnswer> {
@@ -48,6 +57,7 @@ export function Task({ queue, workflow, task }: TaskPlace & { readonly task: Tas
     <>
       <div class="task">
         <b>{TITLES[action]}</b>
+        {task.workflow !== workflow && <span class="name">{task.workflow}</span>}
         <State tone={TONES[state]}>{state}</State>
         <span>{total === undefined ? counted(changed, noun) : `${count(changed)} of ${counted(total, noun)}`}</span>
         {state === 'running' ? (

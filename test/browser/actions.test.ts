@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { defineMap, defineQueue, defineWorkflow, open, type Troupe } from '../../src/entry/index.ts'
+import { defineMap, defineQueue, defineTopic, defineWorkflow, open, type Troupe } from '../../src/entry/index.ts'
 import { until } from '../process/os-process.ts'
 import { refunding } from '../unit/tool/workflows.ts'
 import { PathProxy } from './proxy.ts'
@@ -9,13 +9,18 @@ import { browserPath, load, Site } from './site.ts'
 import { button, go, gone, loseAnswer, press, seen, TIMEOUT_MS, tabTo } from './steps.ts'
 
 const POLL = { timeout: TIMEOUT_MS }
-const SAFE = 'It is safe to repeat it in this tab.'
+const SAFE = 'It is safe to repeat it now, in this dialog.'
 
 const refund = refunding(() => true)
 const visit = defineWorkflow('visit', async (run, waits: boolean) => {
   await run.step('greet', () => 1)
   if (waits) await run.signal('leave')
 })
+
+const mailer = { isUp: false }
+const invoice = defineWorkflow('invoice', (run) =>
+  run.step('send', () => (mailer.isUp ? 'sent at last' : Promise.reject(new Error('down'))), { maxAttempts: 1 }),
+)
 
 describe.skipIf(browserPath === undefined)('the console', () => {
   let site: Site
@@ -25,7 +30,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
 
   beforeAll(async () => {
     site = await Site.open(1)
-    troupe = await open({ connect: site.cluster.addresses, workflows: [visit, refund] })
+    troupe = await open({ connect: site.cluster.addresses, workflows: [visit, refund, invoice] })
     page = await site.visit()
     page.on('pageerror', (error) => errors.push(error.message))
   })
@@ -85,7 +90,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await seen(page, 'Type exactly “guest=ann”.')
       await page.getByLabel('Type the name to confirm').fill('guest=ann')
       await press(page, 'Delete these runs')
-      await seen(page, '1 run deleted. Not finished, and so still there: 1.')
+      await seen(page, '1 run deleted. Not finished at the count, and so still there: 1.')
       expect(await later.status()).toMatchObject({ state: 'completed' })
     })
 
@@ -205,6 +210,37 @@ describe.skipIf(browserPath === undefined)('the console', () => {
         expect(await read()).toEqual(['draft'])
       },
     )
+
+    test('a dead letter runs once more, although the answer to its retry was lost and it has died again', async () => {
+      const queue = troupe.queue(defineQueue('charges', { maxAttempts: 1 }))
+      let charges = 0
+      const worker = queue.work(() => Promise.reject(new Error(`charge ${++charges}`)))
+      const hasDied = (times: number) => until(async () => charges === times && (await queue.stats()).dead === 1)
+      const { id } = await queue.send(1)
+      await hasDied(1)
+      await go(page, `message?queue=charges&id=${id}`)
+      await loseAnswer(page, 'queue/retry')
+      for (const _ of ['open', 'confirm']) await press(page, 'Retry')
+      await seen(page, SAFE)
+      await hasDied(2)
+      await press(page, 'Retry')
+      await seen(page, 'has been delivered meanwhile')
+      await worker.close()
+      expect(charges).toBe(2)
+    })
+
+    test('a key that has expired during its edit does not stay for ever', async () => {
+      const codes = troupe.map(defineMap('passwords'))
+      await codes.set('ann', 1, { ttl: '1h' })
+      await edit('map=passwords&key=ann', '2')
+      await codes.delete('ann')
+      await press(page, 'Save')
+      await seen(page, 'Enter a time to live')
+      expect(await page.getByRole('option', { name: 'As before' }).count()).toBe(0)
+      await page.getByLabel('Time to live').fill('30m')
+      await press(page, 'Overwrite')
+      await seen(page, /Expires in (29|30) min/)
+    })
 
     test('a double click on Save writes once, the button shows that it is busy, and large numbers stay', async () => {
       const files = troupe.map(defineMap('files'))
@@ -326,6 +362,21 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await tab.context().close()
     })
 
+    test("the next token does not inherit the id of the former user's lost request", async () => {
+      const digests = defineQueue('digests')
+      await troupe.schedule(digests, 'yearly', { every: '366d' }, { value: 1 })
+      const tab = await site.visit('queue?queue=digests')
+      await loseAnswer(tab, 'schedule/trigger')
+      for (const name of ['Run now', 'Run now']) await press(tab, name)
+      await seen(tab, SAFE)
+      for (const name of ['Cancel', 'Forget the token']) await press(tab, name)
+      await signIn(tab, await site.tokenBy('--name', 'bob'))
+      await go(tab, 'queue?queue=digests')
+      for (const name of ['Run now', 'Run now', 'Close']) await press(tab, name)
+      expect(await troupe.queue(digests).stats()).toMatchObject({ waiting: 2 })
+      await tab.context().close()
+    })
+
     test('a refusal says what is wrong with the token, and a whole link counts as its token', async () => {
       const tab = await site.visit()
       await tab.goto('about:blank')
@@ -368,6 +419,40 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       expect(await pane.textContent()).not.toContain('Expires')
       await codes.delete('ann')
       await pane.getByText('The map does not have this key.').waitFor()
+    })
+
+    test('the page of a failed run follows its retry', async () => {
+      const run = await troupe.workflow(invoice).start(undefined, { id: 'first' })
+      await expect(run.result()).rejects.toThrow('down')
+      await go(page, 'run?workflow=invoice&id=first')
+      await page.locator('summary', { hasText: 'Error' }).waitFor(POLL)
+      mailer.isUp = true
+      await troupe.workflows.retry({ workflow: 'invoice' })
+      await page.locator('summary', { hasText: 'Result' }).click(POLL)
+      await seen(page, 'sent at last')
+    })
+
+    test('a watch that was cut says so, and goes on', async () => {
+      const stock = troupe.map(defineMap('stock'))
+      await stock.set('tea', 1)
+      await go(page, 'map?map=stock')
+      await page.route(/api\/watch/, (route) => route.fulfill({ body: '' }), { times: 1 })
+      await press(page, 'Watch changes')
+      await seen(page, 'The watch was interrupted')
+      expect(await page.getByText('Nothing has changed').count()).toBe(0)
+      const changes = page.getByRole('table', { name: 'Changes' }).getByText('coffee')
+      await expect.poll(() => stock.set('coffee', 1).then(() => changes.count()), POLL).toBeGreaterThan(0)
+    })
+
+    test('a group counts its members that have no partition', async () => {
+      const topic = troupe.topic(defineTopic('narrow', { partitions: 1 }))
+      await topic.publish(1)
+      const stop = new AbortController()
+      const members = [1, 2, 3].map(() => Array.fromAsync(topic.subscribe({ group: 'all', signal: stop.signal })))
+      await go(page, 'topic?topic=narrow')
+      await expect(seen(page, '3 members')).resolves.toBeUndefined()
+      stop.abort()
+      await Promise.allSettled(members)
     })
 
     test('the page of a deleted queue loses its figures', async () => {

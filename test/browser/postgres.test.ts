@@ -86,7 +86,7 @@ test.skipIf(browserPath === undefined || Postgres.programs() === undefined)(
     await press('Send a signal')
     await page.getByLabel('Name of the signal').fill('packed')
     await press('Send a signal')
-    await seen('It is safe to repeat it in this tab.')
+    await seen('It is safe to repeat it now, in this dialog.')
     await press('Send a signal')
     await press('Close')
     await page.getByRole('row', { name: 'signal packed unread' }).waitFor()

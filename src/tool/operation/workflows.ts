@@ -2,7 +2,7 @@
 
 import { handlerFailure } from '../../api/message/failure-record.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
-import type { RunAction } from '../../api/workflow/call/many-runs.ts'
+import type { RunAction, ToolOptions } from '../../api/workflow/call/many-runs.ts'
 import type {
   RunHandle,
   RunListOptions,
@@ -51,7 +51,7 @@ type Repeatable = Named & { readonly deduplicate?: string }
 export type RunOrder = Operation<OnRun, object, Promise<boolean>>
 
 export type ChangedRuns = { readonly changed: number; readonly remaining?: number }
-export type RunsOrder = Operation<Lister, Search, Promise<ChangedRuns>>
+export type RunsOrder = Operation<Lister, Search, Promise<ChangedRuns>, ToolOptions>
 
 const NEW_ID = optionalText('The id of the new run. Default: a random one.', 'ID')
 const FILTER: FieldsOf<Filter> = {
@@ -165,7 +165,12 @@ export const KILL_RUNS: RunsOrder = orderAll('kill', 'kill the unfinished runs t
 export const RESUME_RUNS: RunsOrder = orderAll('resume', 'resume the paused and stuck runs that have some labels')
 export const DELETE_RUNS: RunsOrder = orderAll('delete', 'delete the finished runs that have some labels')
 
-export const RETRY_RUNS: Operation<Lister, Retry, Promise<ChangedRuns>, Pick<RunRetryOptions, 'onProgress'>> = {
+export const RETRY_RUNS: Operation<
+  Lister,
+  Retry,
+  Promise<ChangedRuns>,
+  ToolOptions & Pick<RunRetryOptions, 'onProgress'>
+> = {
   summary: 'let failed runs go on from their failed step, and let waiting steps try now',
   fields: {
     ...CANCEL_RUNS.fields,

@@ -7,6 +7,7 @@ import { isGranted, type Need } from './access/grant.ts'
 import type { Identity } from './access/token.ts'
 import type { Asked, Route } from './route/route.ts'
 import type { AuditItem } from './schema/answer/cluster.ts'
+import type { Entry } from './service/audit.ts'
 import type { Services } from './service/services.ts'
 
 /** The parameters that narrow an action on many things, or name its target. */
@@ -23,38 +24,49 @@ export interface Action {
   readonly asked: Asked
 }
 
-type Result = Pick<AuditItem, 'changed' | 'error' | 'id'>
+type Result = Pick<Entry, 'changed' | 'error' | 'id' | 'replaces'>
 
 /** Runs an action, which includes the check of its rights, and adds its outcome to the audit. */
 export async function audited(services: Services, action: Action, act: () => Promise<unknown>): Promise<unknown> {
+  const begun = isAnnounced(action) ? await note(services, action, { error: 'OUTCOME_UNKNOWN' }) : undefined
+  const end = (result: Result): unknown => note(services, action, { ...result, ...defined({ replaces: begun?.[0] }) })
   try {
     const value = await act()
     const { changed, id, task } = value as Result & { readonly task?: string }
-    const rest = task === undefined ? undefined : services.tasks.restOf(task)
-    await note(services, action, defined({ changed, id }))
-    // A second entry has the rest of a long action.
-    void rest?.then((result) => note(services, action, result))
+    if (task === undefined) await end(defined({ changed, id }))
+    else void services.tasks.endOf(task)?.then(end)
     return value
   } catch (error) {
-    await note(services, action, { error: isTroupeError(error) ? error.code : 'INTERNAL' })
+    const { code, details } = isTroupeError(error) ? error : { code: 'INTERNAL', details: {} }
+    await end({ error: code, ...defined({ changed: (details as Result).changed }) })
     throw error
   }
 }
 
-/** Adds an entry for each dataset that an operator changes. The changes of programs are only counted. */
-function note({ audit, nodes, clock }: Services, action: Action, result: Result): Promise<unknown> | undefined {
-  const { place, route, identity, asked } = action
+/** An administration, or a person's change, gets an entry before it begins, in case its node dies. */
+function isAnnounced(action: Action): boolean {
+  const { right, isInBody } = action.route.access
+  const isWanted = right === 'admin' || (right === 'write' && isInBody !== true && isPerson(action))
+  return isWanted && isGranted(action.identity.grants, needOf(action))
+}
+
+function needOf({ route: { access }, asked }: Action): Need {
+  return { ...access, name: asked.request.query.get(access.name ?? '') ?? '', keys: asked.keys }
+}
+
+/** Adds an entry for each dataset that an operator changes, and resolves with their keys. Those of programs are counted. */
+function note({ audit, nodes, clock }: Services, action: Action, result: Result): Promise<string[]> | undefined {
+  const { place, identity, asked } = action
   const { namespace } = identity
-  const inQuery = { ...route.access, name: asked.request.query.get(route.access.name ?? '') ?? '', keys: asked.keys }
-  const changes = asked.needs?.filter(({ right }) => right !== 'read') ?? [inQuery]
-  const added: Promise<void>[] = []
+  const changes = asked.needs?.filter(({ right }) => right !== 'read') ?? [needOf(action)]
+  const added: Promise<string>[] = []
   const datasets = [...Map.groupBy(changes, ({ kind, name }) => `${kind} ${name}`).values()]
   // A refused request gets one entry, however many datasets it names.
   for (const [first, ...others] of result.error === 'FORBIDDEN' ? datasets.slice(0, 1) : datasets) {
     if (first === undefined) continue
     const name = cut(`${namespace && namespace + NAMESPACE_MARK}${first.name}`)
     const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, name, ...result }
-    if (isOperator(action, first, result) && !audit.isFlood(entry))
+    if (result.replaces !== undefined || (isOperator(action, first, result) && !audit.isFlood(entry)))
       added.push(audit.add({ ...entry, kind: first.kind, ...touched(action, [first, ...others], result) }))
     else audit.count(entry)
   }
@@ -62,10 +74,15 @@ function note({ audit, nodes, clock }: Services, action: Action, result: Result)
 }
 
 /** An operator uses a browser, or administers the dataset. A refusal also counts if it administers another one. */
-function isOperator({ identity: { grants, isPerson }, asked }: Action, need: Need, { error }: Result): boolean {
-  if (isPerson === true || (asked.request.header('origin') ?? asked.request.header('sec-fetch-site'))) return true
+function isOperator(action: Action, need: Need, { error }: Result): boolean {
+  const { grants } = action.identity
+  if (isPerson(action)) return true
   if (error === 'FORBIDDEN') return grants.some(({ right }) => right === 'admin')
   return isGranted(grants, { ...need, right: 'admin' })
+}
+
+function isPerson({ identity, asked: { request } }: Action): boolean {
+  return identity.isPerson === true || Boolean(request.header('origin') ?? request.header('sec-fetch-site'))
 }
 
 function touched({ route, place, asked }: Action, needs: readonly Need[], result: Result): Partial<AuditItem> {

@@ -2,7 +2,7 @@
 
 import { badArgument, checkFunction, invalidArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { isTransient } from '../../../call/retry.ts'
 import { allEnded } from '../../../call/steps.ts'
@@ -41,6 +41,14 @@ const AT_ONCE = 32
 /** The clocks of two programs differ by at most this time. */
 const SKEW_MS: Millis = 2000
 
+/** The key of the options that only tools give. */
+export const OF_TOOL: unique symbol = Symbol('options of a tool')
+
+export interface ToolOptions {
+  /** With `changedBefore`, the action leaves the runs whose state or error has changed since that time. */
+  readonly [OF_TOOL]?: Pick<RunRetryOptions, 'onProgress'> & { readonly changedBefore?: WallMillis | undefined }
+}
+
 type Place = Pick<RunSummary, 'workflow' | 'id'>
 
 /** One call. It reads the index again until it finds no further run, because a run moves there when its state changes. */
@@ -51,6 +59,8 @@ export class ManyRuns {
   readonly #search: Search & Pick<RunRetryOptions, 'code'>
   readonly #call: CallOptions
   readonly #rate: ReturnType<typeof rateOf>
+  readonly #changedBefore: WallMillis
+  readonly #onProgress: RunRetryOptions['onProgress']
   readonly #workflows = new Map<string, WorkflowHandle>()
   /** The runs that were visited, and whether they have changed. */
   readonly #seen = new Map<string, boolean>()
@@ -61,7 +71,12 @@ export class ManyRuns {
   #nextAt: Millis = 0
   #failure: { readonly run: Place; readonly error: TroupeError } | undefined
 
-  constructor(parts: WorkflowParts, commanderOf: (name: string) => Commander, action: Action, given: RunRetryOptions) {
+  constructor(
+    parts: WorkflowParts,
+    commanderOf: (name: string) => Commander,
+    action: Action,
+    given: RunRetryOptions & ToolOptions,
+  ) {
     const options = checkedCall(`workflows.${action}`, given, action === 'retry' ? RETRY_OPTIONS : OPTIONS)
     refuseUndefined(`workflows.${action}`, options, [...SELECTING, 'code'])
     this.#search = checkedSearch(options)
@@ -78,21 +93,22 @@ export class ManyRuns {
     this.#action = action
     this.#call = callOf(options)
     this.#rate = rateOf(options.rate)
+    this.#changedBefore = given[OF_TOOL]?.changedBefore ?? Number.POSITIVE_INFINITY
+    this.#onProgress = given[OF_TOOL]?.onProgress ?? given.onProgress
+    if (this.#onProgress !== undefined) checkFunction('onProgress', this.#onProgress)
   }
 
   /** Resolves with the number of changed runs. */
-  async order(onProgress?: RunRetryOptions['onProgress']): Promise<number> {
-    if (onProgress !== undefined) checkFunction('onProgress', onProgress)
+  async order(): Promise<number> {
     const states = this.#search.states.filter((state) => ACTION_STATES[this.#action].includes(state))
-    let total = 0
     await this.#reporting(async () => {
-      if (onProgress !== undefined) for await (const _ of this.#scan(states)) total++
+      const report = await this.#reporter(states)
       for (let known = -1; known < this.#seen.size;) {
         known = this.#seen.size
         await this.#each(states, async (run) => {
           if (this.#seen.has(keyOf(run))) return
           await this.#order(run, states)
-          onProgress?.({ changed: this.#changed, total: Math.max(total, this.#changed) })
+          report()
         })
       }
     })
@@ -105,13 +121,22 @@ export class ManyRuns {
     // The scan meets a run again if its state changes meanwhile.
     const remaining = new Set<string>()
     await this.#reporting(async () => {
+      const report = await this.#reporter(finished)
       await this.#each(finished, async (run) => {
         const head = await this.#selected(run, finished)
         if (head !== undefined && (await this.#change(run, head))) this.#changed++
+        report()
       })
       await this.#each(states, async (run) => (await this.#selected(run, states)) && remaining.add(keyOf(run)))
     })
     return { deleted: this.#changed, remaining: remaining.size }
+  }
+
+  /** Counts the runs, if somebody follows the progress, and returns the function that reports it. */
+  async #reporter(states: readonly RunState[]): Promise<() => void> {
+    let total = 0
+    if (this.#onProgress !== undefined) for await (const _ of this.#scan(states)) total++
+    return () => this.#onProgress?.({ changed: this.#changed, total: Math.max(total, this.#changed) })
   }
 
   /**
@@ -139,6 +164,7 @@ export class ManyRuns {
   }
 
   async #change({ workflow, id }: Place, head: Head): Promise<boolean> {
+    if (head.changedAt >= this.#changedBefore) return false
     const [action, call, runs] = [this.#action, this.#call, this.#workflowOf(workflow)]
     const now = this.#parts.clock.now()
     const waitMs = Math.max(0, this.#nextAt - now)

@@ -155,7 +155,7 @@ export function workflowCalls(parts: WorkflowParts, workflows: () => Workflows):
     cancel: async (options) => many('cancel', options).order(),
     kill: async (options) => many('kill', options).order(),
     resume: async (options) => many('resume', options).order(),
-    retry: async (options) => many('retry', options).order(options.onProgress),
+    retry: async (options) => many('retry', options).order(),
     delete: async (options) => many('delete', options).delete(),
     list: (options = NO_OPTIONS) => ({ [Symbol.asyncIterator]: () => listRuns(parts, options) }),
     watch: (options = NO_OPTIONS) => watchRuns(parts, options),

@@ -5,7 +5,7 @@ import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts
 import { UNUSED_QUEUE } from '../../../contract/convention/unused-queue.ts'
 import { notFound, QUEUE, queueNamed, queueNames } from '../../operation/dataset.ts'
 import { checkTimerLetter } from '../../operation/entities.ts'
-import { filled, flag, text } from '../../operation/field.ts'
+import { filled, flag, optionalText, text } from '../../operation/field.ts'
 import {
   COUNT_MESSAGES,
   DELETE_QUEUE,
@@ -127,10 +127,15 @@ export const QUEUE_ROUTES: Routes = {
   'POST /api/queue/retry': route({
     summary: 'Deliver a message now: a delayed one, or a dead letter.',
     access: { right: 'admin', kind: 'queue', name: 'queue' },
-    query: { queue: QUEUE, id: text('The id of the message.') },
-    answer: async ({ troupe, clock, queueTime }, { query: { queue: name, id }, options }) => {
+    query: {
+      queue: QUEUE,
+      id: text('The id of the message.'),
+      shown: optionalText('Change nothing unless the message still has this `diedAt`, or without one this `dueAt`.'),
+    },
+    answer: async ({ troupe, clock, queueTime }, { query: { queue: name, id, shown }, options }) => {
       const queue = troupe.queue(queueNamed(name))
       const message = await queue.inspect(id, options)
+      if (shown !== undefined && shown !== `${message?.diedAt ?? message?.dueAt}`) return { changed: 0 }
       // Moving a message would take it from its worker.
       if (message?.state === 'leased') return { changed: 0 }
       if (message?.state === 'dead') await checkTimerLetter(troupe, name, message, options)

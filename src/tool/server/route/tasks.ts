@@ -11,7 +11,9 @@ import { MissingGrants } from '../access/grant.ts'
 import type { Changed } from '../schema/answer/basic.ts'
 import type { ChangedSome } from '../schema/answer/queues.ts'
 import type { TaskItem, TasksAnswer } from '../schema/answer/tasks.ts'
+import type { ChangedRunsAnswer } from '../schema/answer/workflows.ts'
 import type { Services } from '../service/services.ts'
+import type { TaskPlan } from '../service/tasks.ts'
 import { type Call, type Route, type Routes, route } from './route.ts'
 import { givenLimit } from './selection.ts'
 
@@ -20,7 +22,7 @@ export const BACKGROUND: Field<boolean> = flag(
 )
 
 const PORTION_MS = 1000
-const WORKFLOW = textOrEmpty('The `workflow` of the retry, if it has one.')
+const WORKFLOW = textOrEmpty('The `workflow` of the action. Default: any.')
 
 export const TASK_ROUTES: Routes = {
   'GET /api/tasks': listing('queue', { queue: QUEUE }),
@@ -59,21 +61,21 @@ function stopping(kind: 'queue' | 'workflow', fields: Record<string, Field<strin
   })
 }
 
-/** A retry is one call, so each portion only reports its progress. */
-export function retryInBackground(
+/** An action on runs is one call, so each portion only reports its progress. */
+export function inBackground(
   { tasks, namespace, ports }: Services,
-  workflow: string | undefined,
-  retry: (options: Pick<RunRetryOptions, 'signal' | 'onProgress'>) => Promise<unknown>,
-): Promise<ChangedSome> {
+  plan: Pick<TaskPlan, 'workflow' | 'action'>,
+  change: (signal: AbortSignal, progress: Pick<RunRetryOptions, 'onProgress'>) => Promise<ChangedRunsAnswer>,
+): Promise<ChangedRunsAnswer> {
   let progress = { changed: 0, total: 0 }
-  let retrying: Promise<unknown> | undefined
-  const portion = async ({ changed }: ChangedSome, signal: AbortSignal) => {
+  let changing: Promise<ChangedRunsAnswer | undefined> | undefined
+  const portion: TaskPlan['portion'] = async ({ changed }, signal) => {
     const onProgress = (latest: typeof progress): unknown => (progress = latest)
-    retrying ??= retry({ signal, onProgress }).catch((error) => (signal.aborted ? undefined : Promise.reject(error)))
-    const isDone = (await Promise.race([retrying, pause(ports, PORTION_MS)])) !== undefined
-    return { changed: progress.changed - changed, ...(!isDone && { next: '', total: progress.total }) }
+    changing ??= change(signal, { onProgress }).catch((error) => (signal.aborted ? undefined : Promise.reject(error)))
+    const result = await Promise.race([changing, pause(ports, PORTION_MS)])
+    return { ...(result ?? { next: '', total: progress.total }), changed: (result ?? progress).changed - changed }
   }
-  return tasks.start({ namespace, workflow: workflow ?? '', action: 'retry', portion })
+  return tasks.start({ ...plan, namespace, portion })
 }
 
 interface Range {

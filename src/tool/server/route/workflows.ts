@@ -1,16 +1,16 @@
 /** Routes that list, count and watch the runs of workflows, and change many at once. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import type { Action } from '../../../api/workflow/call/many-runs.ts'
-import type { RunSummary } from '../../../api/workflow/definition/handle.ts'
-import { invalidArgument } from '../../../base/argument.ts'
+import { type Action, OF_TOOL } from '../../../api/workflow/call/many-runs.ts'
+import type { RunRetryOptions, RunSummary } from '../../../api/workflow/definition/handle.ts'
+import { defined, invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ALL_NAMESPACES } from '../../../contract/convention/namespace.ts'
 import { PAYLOADS } from '../../operation/dataset.ts'
-import { type Fields, integer, optionalChoice, optionalInteger, optionalText, required } from '../../operation/field.ts'
+import { integer, optionalChoice, optionalInteger, optionalText, required } from '../../operation/field.ts'
 import {
   CANCEL_RUNS,
   DELETE_RUNS,
@@ -31,10 +31,14 @@ import { pageOf } from './page.ts'
 import { type Route, type Routes, route } from './route.ts'
 import { countOf, cursorOf, positionOf, searchOf, selectedRuns } from './run-selection.ts'
 import { onAll, onTroupe } from './targets.ts'
-import { BACKGROUND, retryInBackground } from './tasks.ts'
+import { BACKGROUND, inBackground } from './tasks.ts'
 
 const COUNT_MS: Millis = 2000
 const MOST = optionalInteger('Fail with CONFLICT, and change nothing, if more runs fit. Give it the counted number.', 0)
+const SHOWN = optionalInteger(
+  'Only the runs that `GET /api/runs/selection` has counted: `shown` of its last answer.',
+  0,
+)
 
 type MayRead = (workflow: string) => boolean
 
@@ -78,8 +82,7 @@ export const WORKFLOW_ROUTES: Routes = {
       changes(perform({ signal: lasting() }), query.payloads, (workflow) => may('read', 'workflow', workflow)),
   }),
   'GET /api/runs/selection': route({
-    summary:
-      'Count the runs that an action would change. Give the action `shown` as its `until`, so that it leaves later runs alone.',
+    summary: 'Count the runs that an action would change. Give the action `shown`, so that it leaves later runs alone.',
     access: onTroupe('read', 'workflow').access,
     query: {
       ...LIST_RUNS.fields,
@@ -93,32 +96,42 @@ export const WORKFLOW_ROUTES: Routes = {
       const end = clock.now() + COUNT_MS
       const [newest] =
         shown > 0 ? [] : await Array.fromAsync(LIST_RUNS.call(troupe, { ...options, ...searchOf(search), limit: 1 }))
-      const until = `${newest === undefined ? shown : Math.floor(newest.startedAt) + 1}`
+      let until = newest === undefined ? shown : Math.floor(newest.startedAt) + 1
       let total = 0
       for await (const run of selectedRuns(
         troupe,
         action,
-        { ...search, until: Number(until), ...positionOf(after) },
+        { ...before(search, until), ...positionOf(after) },
         options,
       )) {
         total++
-        if (clock.now() >= end) return { total, shown: until, next: cursorOf(run) }
+        if (isByState(action)) until = Math.max(until, Math.floor(run.changedAt) + 1)
+        if (clock.now() >= end) return { total, shown: `${until}`, next: cursorOf(run) }
       }
-      return { total, shown: until }
+      return { total, shown: `${until}` }
     },
   }),
   'POST /api/runs/cancel': byLabel('cancel', CANCEL_RUNS),
   'POST /api/runs/kill': byLabel('kill', KILL_RUNS),
   'POST /api/runs/resume': byLabel('resume', RESUME_RUNS),
   'POST /api/runs/delete': byLabel('delete', DELETE_RUNS),
-  'POST /api/runs/retry': byLabel('retry', RETRY_RUNS, { background: BACKGROUND }),
+  'POST /api/runs/retry': byLabel('retry', RETRY_RUNS),
+}
+
+/** Whether runs come to fit the action by a change of their state. They can be cancelled and killed from their start. */
+function isByState(action: Action): boolean {
+  return action !== 'cancel' && action !== 'kill'
+}
+
+function before<Search extends { readonly until?: number | undefined }>(search: Search, time = Infinity): Search {
+  return time < (search.until ?? Infinity) ? { ...search, until: time } : search
 }
 
 /** A token for only some workflows is refused, because it would change only a part of the runs. */
-function byLabel(action: Action, operation: RunsOrder, own: Fields = {}): Route<ChangedRunsAnswer> {
+function byLabel(action: Action, operation: RunsOrder): Route<ChangedRunsAnswer> {
   return routeOf(operation, onTroupe('admin', 'workflow'), {
     note: `${operation === RETRY_RUNS ? '' : 'It needs a `label`. '}Without \`workflow\`, the token needs the right for all workflows.`,
-    query: { ...own, most: MOST },
+    query: { background: BACKGROUND, shown: SHOWN, most: MOST },
     answer: async ({ perform, query, options, lasting, may }, services) => {
       const { troupe, namespace } = services
       if (query.workflow === undefined) {
@@ -130,14 +143,24 @@ function byLabel(action: Action, operation: RunsOrder, own: Fields = {}): Route<
         const all = await troupe.workflows.summary({ ...options, limit: 0 })
         if (!all.every(({ workflow }) => may('admin', 'workflow', workflow))) throw new MissingGrants(['admin:cluster'])
       }
-      const most = Number(query.most ?? Infinity)
-      const fitting = most === Infinity ? 0 : await countOf(selectedRuns(troupe, action, query, options))
+      const { most = Infinity, shown } = query
+      const search = before(query, shown)
+      const fitting = most === Infinity ? 0 : await countOf(selectedRuns(troupe, action, search, options))
       if (fitting > most)
         throw new TroupeError('CONFLICT', `${fitting} runs fit now, and \`most\` is ${most}: count them again`)
-      if ('background' in query && query.background) return retryInBackground(services, query.workflow, perform)
-      const result = await perform({ signal: lasting() })
-      const halted = operation === CANCEL_RUNS && (await countOf(selectedRuns(troupe, 'resume', query, options)))
-      return halted ? { ...result, halted } : result
+      const change = async (
+        signal: AbortSignal,
+        progress?: Pick<RunRetryOptions, 'onProgress'>,
+      ): Promise<ChangedRunsAnswer> => {
+        const ofTool = { ...progress, changedBefore: isByState(action) ? shown : undefined }
+        const result = await perform({ ...defined({ until: search.until }), signal, [OF_TOOL]: ofTool })
+        const halted =
+          action === 'cancel' && (await countOf(selectedRuns(troupe, 'resume', search, { ...options, signal })))
+        return halted ? { ...result, halted } : result
+      }
+      return query.background
+        ? inBackground(services, { workflow: query.workflow ?? '', action }, change)
+        : change(lasting())
     },
   })
 }

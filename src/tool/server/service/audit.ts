@@ -30,8 +30,13 @@ const MOST_REFUSALS = 20
 /** Stands in a count for several routes or datasets. */
 const SEVERAL = '*'
 
-/** The entries of version 0.5.0, and the counts, have no kind. */
-type Entry = AuditItem & { readonly kind?: Kind }
+export interface Entry extends AuditItem {
+  /** The entries of version 0.5.0, and the counts, have no kind. */
+  readonly kind?: Kind
+  /** The key of the entry that has announced this action. */
+  readonly replaces?: string
+}
+
 type MayRead = (kind: Kind, name: string) => boolean
 
 interface Search {
@@ -63,14 +68,15 @@ export class Audit {
     this.#note = note
   }
 
-  /** Never rejects. During an outage, the entry waits in memory. */
-  async add(entry: Entry): Promise<void> {
+  /** Resolves with the key of the entry, and never rejects. During an outage, the entry waits in memory. */
+  async add(entry: Entry): Promise<string> {
     const key = randomId(this.#ports.random).toString(36)
     this.#unkept.set(key, entry)
     if (this.#unkept.size > 3 * MOST_ENTRIES) this.#dropOldest()
     if (!this.#isCatchingUp) await this.#publish(key, entry).catch((error: unknown) => this.#catchUp(error))
     if (this.#unkept.has(key) && entry.count === undefined)
       this.#note(`the engine has not taken this entry of the audit: ${JSON.stringify(entry)}`)
+    return key
   }
 
   /** Whether this is one of so many refusals of a token that they should only be counted. */
@@ -118,7 +124,9 @@ export class Audit {
       const text = Object.values(entry).join(' ').toLowerCase()
       return words.every((word) => text.includes(word))
     }
-    const all = [...new Map([...(kept ?? []).flat(), ...own]).values(), ...counts].map((entry) => shown(entry, mayRead))
+    const entries = new Map<string, Entry>([...(kept ?? []).flat(), ...own])
+    for (const { replaces = '' } of entries.values()) entries.delete(replaces)
+    const all = [...entries.values(), ...counts].map((entry) => shown(entry, mayRead))
     const items = (filter === '' ? all : all.filter(fits)).reverse().sort((one, other) => other.time - one.time)
     return { items: items.slice(offset, offset + limit), total: items.length, ...(kept ? {} : { isPartial: true }) }
   }
@@ -161,7 +169,7 @@ export class Audit {
 }
 
 /** Leaves out what is in a dataset that the reader may not read. */
-function shown({ kind, ...entry }: Entry, mayRead: MayRead): AuditItem {
+function shown({ kind, replaces: _replaces, ...entry }: Entry, mayRead: MayRead): AuditItem {
   if (kind === undefined || mayRead(kind, entry.name)) return entry
   const { key: _key, id: _id, run: _run, labels: _labels, selection: _selection, ...rest } = entry
   return rest

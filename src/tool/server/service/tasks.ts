@@ -16,7 +16,7 @@ const KEEP_MS: Millis = 600_000
 export interface TaskPlace {
   readonly namespace: string
   readonly queue?: string
-  /** Empty for a task on all workflows. */
+  /** Empty for all workflows. */
   readonly workflow?: string
 }
 
@@ -25,8 +25,8 @@ export interface TaskPlan extends TaskPlace, Pick<TaskItem, 'action' | 'total'> 
   readonly portion: (done: ChangedSome, signal: AbortSignal) => Promise<Portion>
 }
 
-type Portion = ChangedSome & Pick<TaskItem, 'total'>
-type Rest = Pick<AuditItem, 'changed' | 'error'>
+type Portion = ChangedSome & Pick<TaskItem, 'total' | 'remaining' | 'halted'>
+type End = Pick<AuditItem, 'changed' | 'error'>
 
 interface Task {
   readonly plan: TaskPlan
@@ -34,7 +34,7 @@ interface Task {
   item: TaskItem
   endedAt?: WallMillis
   /** Resolves when the task has ended, in whatever way. */
-  rest?: Promise<Rest>
+  end?: Promise<End>
 }
 
 interface Ports {
@@ -64,7 +64,7 @@ export class Tasks {
       this.#tasks.delete(id)
       return first
     }
-    task.rest = this.#finish(task, first)
+    task.end = this.#finish(task, first)
     return { changed: first.changed, task: id }
   }
 
@@ -81,9 +81,9 @@ export class Tasks {
     return true
   }
 
-  /** Waits for the end of a task, and tells what it has done after its first portion. */
-  restOf(id: string): Promise<Rest> | undefined {
-    return this.#tasks.get(id)?.rest
+  /** Waits for the end of a task, and tells what it has done. */
+  endOf(id: string): Promise<End> | undefined {
+    return this.#tasks.get(id)?.end
   }
 
   #add(plan: TaskPlan): Task {
@@ -93,18 +93,25 @@ export class Tasks {
     const { clock, random } = this.#ports
     const { action, total } = plan
     const id = randomId(random).toString(36)
-    const facts = { id, action, node: this.#node, startedAt: clock.wallTime(), ...defined({ total }) }
+    const facts = {
+      id,
+      action,
+      node: this.#node,
+      startedAt: clock.wallTime(),
+      ...defined({ total, workflow: plan.workflow || undefined }),
+    }
     const task: Task = { plan, stop: new AbortController(), item: { ...facts, state: 'running', changed: 0 } }
     this.#tasks.set(id, task)
     return task
   }
 
-  async #finish(task: Task, first: Portion): Promise<Rest> {
+  async #finish(task: Task, first: Portion): Promise<End> {
     const { plan, stop } = task
     try {
       let done = first
       for (;;) {
-        task.item = { ...task.item, changed: done.changed, ...defined({ total: done.total || undefined }) }
+        const { changed, total, remaining, halted } = done
+        task.item = { ...task.item, changed, ...defined({ total: total || undefined, remaining, halted }) }
         if (done.next === undefined || stop.signal.aborted) break
         const more = await plan.portion(done, stop.signal)
         done = { ...more, changed: done.changed + more.changed }
@@ -114,7 +121,7 @@ export class Tasks {
       task.item = { ...task.item, state: 'failed', ...failureOf(error) }
     }
     task.endedAt = this.#ports.clock.wallTime()
-    return { changed: task.item.changed - first.changed, ...defined({ error: task.item.error?.code }) }
+    return { changed: task.item.changed, ...defined({ error: task.item.error?.code }) }
   }
 
   #forgetOld(): void {
@@ -125,5 +132,5 @@ export class Tasks {
 }
 
 function isAt({ plan }: Task, { namespace, queue, workflow }: TaskPlace): boolean {
-  return plan.namespace === namespace && plan.queue === queue && plan.workflow === workflow
+  return plan.namespace === namespace && plan.queue === queue && (workflow === '' || plan.workflow === workflow)
 }

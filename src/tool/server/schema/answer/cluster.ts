@@ -101,6 +101,6 @@ export interface AuditItem {
   /** The labels by which an action has selected runs, as in `customer=ann`. */
   readonly labels?: string
   readonly changed?: number
-  /** The code of the error if the action has failed. */
+  /** The code of the error if the action has failed. It is `OUTCOME_UNKNOWN` while it runs, or if its node has died. */
   readonly error?: string
 }

@@ -137,10 +137,10 @@ export interface Answers {
   'POST /api/runs': StartedAnswer
   'GET /api/runs/selection': SelectionAnswer
   'POST /api/runs/cancel': ChangedRunsAnswer
-  'POST /api/runs/kill': Changed
-  'POST /api/runs/resume': Changed
+  'POST /api/runs/kill': ChangedRunsAnswer
+  'POST /api/runs/resume': ChangedRunsAnswer
   'POST /api/runs/delete': ChangedRunsAnswer
-  'POST /api/runs/retry': ChangedSome
+  'POST /api/runs/retry': ChangedRunsAnswer
   'GET /api/runs/tasks': TasksAnswer
   'POST /api/runs/task/stop': Changed
   'GET /api/run': RunAnswer

@@ -1,15 +1,18 @@
 /** Declares the answers about tasks: long actions that go on after their request. */
 
 import type { Failure, Gathered } from './basic.ts'
+import type { ChangedRunsAnswer } from './workflows.ts'
 
 /** The answer of `GET /api/tasks?queue=…`: the running tasks and those of the last 10 minutes, the newest first. */
 export interface TasksAnswer extends Gathered {
   readonly items: readonly TaskItem[]
 }
 
-export interface TaskItem {
+export interface TaskItem extends Pick<ChangedRunsAnswer, 'remaining' | 'halted'> {
   readonly id: string
-  readonly action: 'redrive' | 'move' | 'purge' | 'retry'
+  readonly action: 'redrive' | 'move' | 'purge' | 'retry' | 'cancel' | 'kill' | 'resume' | 'delete'
+  /** Set if the task is on the runs of one workflow. */
+  readonly workflow?: string
   /** The node that runs the task. The task ends if this node stops. */
   readonly node: string
   readonly state: 'running' | 'done' | 'stopped' | 'failed'

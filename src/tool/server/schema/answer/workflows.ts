@@ -89,6 +89,8 @@ export interface RunStreamItem extends Omit<RunStreamEntry, 'value'> {
 }
 
 export interface ChangedRunsAnswer extends Changed {
+  /** With `background=true`: the task that does the rest. `GET /api/runs/tasks` shows its progress. */
+  readonly task?: string
   /** After a deletion: how many of the selected runs are still there, because they had not ended. */
   readonly remaining?: number
   /** After a cancellation: how many of the selected runs are paused or stuck, and so do not end by themselves. */

@@ -193,7 +193,7 @@ test('an action in the background goes on after its client has gone, and the aud
   expect(await listed()).toMatchObject({ items: [{ state: 'running', changed: 500, total: 1100 }] })
   await pass(time, 10_000)
   expect(await listed()).toMatchObject({ items: [{ state: 'done', changed: 1100 }] })
-  expect((await api.get('GET /api/audit')).items.map(({ changed }) => changed)).toEqual([600, 500])
+  expect((await api.get('GET /api/audit')).items.map(({ changed }) => changed)).toEqual([1100])
 })
 
 test('a task can be stopped only in its own queue and namespace, and tells why it has failed', async () => {
@@ -210,7 +210,7 @@ test('a task can be stopped only in its own queue and namespace, and tells why i
   const endless = await start((signal) => new Promise((over) => signal.addEventListener('abort', over)))
   await start(() => Promise.reject(new TroupeError('NO_QUORUM', 'no leader')))
   expect([tasks.stop({ ...place, namespace: '' }, endless), tasks.stop(place, endless)]).toEqual([false, true])
-  await tasks.restOf(endless)
+  await tasks.endOf(endless)
   expect(tasks.list(place)).toMatchObject([
     { state: 'stopped', changed: 2 },
     { state: 'failed', changed: 1, error: { code: 'NO_QUORUM' } },

@@ -3,7 +3,7 @@ import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { defineWorkflow } from '../../../../../src/entry/index.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
 import type { RunsAnswer } from '../../../../../src/tool/server/schema/answer/workflows.ts'
-import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
+import { type EntityWorld, openWorld, replacing } from '../../../api/entity/world.ts'
 import { auction, bundle, order, refunding, voucher } from '../../workflows.ts'
 import { type AskOptions, TestApi } from '../api.ts'
 
@@ -380,7 +380,10 @@ describe('grants', () => {
     await get('POST /api/runs/task/stop', `?id=${task}`)
     await get('POST /api/runs/retry', '?workflow=broken&rate=1&background=true')
     await world.pass(10_000)
-    expect((await get('GET /api/runs/tasks')).items).toMatchObject([{ state: 'stopped', changed: 3 }])
+    expect((await get('GET /api/runs/tasks')).items).toMatchObject([
+      { state: 'done', workflow: 'broken' },
+      { state: 'stopped', changed: 3 },
+    ])
     expect((await get('GET /api/runs/tasks', '?workflow=broken')).items).toMatchObject([{ state: 'done', changed: 6 }])
   })
 
@@ -405,9 +408,46 @@ test('a deletion of counted runs fails if a further one has finished since the c
   await world.pass(100)
   await get('POST /api/run/kill', RUN)
   const { total, shown } = await get('GET /api/runs/selection', '?label=user=ann&action=delete')
+  await world.pass(100)
   await get('POST /api/run/kill', '?workflow=order&id=b')
-  expect((await ask(`POST /api/runs/delete?label=user=ann&until=${shown}&most=${total}`)).status).toBe(409)
+  expect((await ask(`POST /api/runs/delete?label=user=ann&shown=${shown}&most=${total}`)).status).toBe(409)
   expect([total, (await get('GET /api/runs', '?label=user=ann')).items.length]).toEqual([1, 2])
+  expect(await get('POST /api/runs/delete', `?label=user=ann&shown=${shown}`)).toEqual({ changed: 1, remaining: 1 })
+})
+
+test('a retry of counted runs leaves those that fail later, so its repeat changes nothing', async () => {
+  const failed: string[] = []
+  const late = defineWorkflow('late', async (run, waits: boolean) => {
+    if (waits) await run.signal('go')
+    await run.step('pay', () => Promise.reject(new Error(`${failed.push(run.id)}`)), { maxAttempts: 1 })
+  })
+  world.open(late)
+  for (const id of 'abcxyz') await start('late', id, id > 'c')
+  const { total, shown } = await get('GET /api/runs/selection', '?workflow=late&action=retry')
+  const query = `?workflow=late&shown=${shown}&rate=1&background=true`
+  await get('POST /api/runs/retry', query)
+  for (const id of 'xyz') await get('POST /api/run/signal', `?workflow=late&id=${id}`, { name: 'go' })
+  await world.pass(10_000)
+  expect(await get('POST /api/runs/retry', query)).toEqual({ changed: 0 })
+  expect([total, failed.sort().join('')]).toEqual([3, 'aabbccxyz'])
+})
+
+test('a kill in the background goes on after its client has gone, and has an entry in the audit all the time', async () => {
+  for (const id of 'abc') await get('POST /api/runs', `?workflow=order&id=${id}&label=user=ann`, { input: 1 })
+  await world.pass(100)
+  const { maps } = world.driver
+  const slow = replacing(maps, { get: (...given) => world.sleep(2000).then(() => maps.get(...given)) })
+  api = await world.until(TestApi.open(world.time, { driver: { ...world.driver, maps: slow }, seed: 2000 }))
+  const gone = new AbortController()
+  const asked = api.ask('POST /api/runs/kill?workflow=order&label=user=ann&background=true', { signal: gone.signal })
+  await world.pass(100)
+  gone.abort()
+  const entries = async () => (await get('GET /api/audit', '?filter=runs/kill')).items
+  expect(await entries()).toMatchObject([{ labels: 'user=ann', error: 'OUTCOME_UNKNOWN' }])
+  await world.until(asked)
+  await world.pass(20_000)
+  expect((await get('GET /api/runs/tasks')).items).toMatchObject([{ action: 'kill', state: 'done', changed: 3 }])
+  expect((await entries()).map(({ changed, error }) => [changed, error])).toEqual([[3, undefined]])
 })
 
 test.each(['cancel', 'kill'])('the action %s on counted runs changes none if more fit than `most`', async (action) => {
