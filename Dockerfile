@@ -9,7 +9,7 @@ WORKDIR /opt/troupe
 # The client of S3 is for the option `backup`.
 # The file has one version, which hadolint cannot see.
 # hadolint ignore=DL3016
-RUN npm install --prefix . --ignore-scripts --no-audit --no-fund /source/troupe-*.tgz @aws-sdk/client-s3@3.1203.0
+RUN npm install --prefix . --ignore-scripts --no-audit --no-fund /source/troupe-*.tgz @aws-sdk/client-s3@3.1204.0
 
 FROM node:26-slim
 COPY --from=build /opt/troupe/node_modules /opt/troupe/node_modules

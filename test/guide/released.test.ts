@@ -41,7 +41,9 @@ describe('the manual of the last release', () => {
       const sources = Object.entries(pages).map(([path, page]) => [
         nameOf(path),
         // That manual gives a Keyv to cache-manager 7, whose types need Keyv 5.
-        programOf(textOf(path), page, servers).replace("from 'keyv'", "from 'keyv-5'"),
+        programOf(textOf(path), page, servers)
+          .replace("from 'keyv'", "from 'keyv-5'")
+          .replace("from 'cache-manager'", "from 'cache-manager-7'"),
       ])
       complaints = await compile(compiled, { ...Object.fromEntries(sources), ...others })
       writeFileSync(join(compiled, 'first.mjs'), readme ?? '')

@@ -1,4 +1,5 @@
-import { createCache } from 'cache-manager'
+import { createCache as createCache8 } from 'cache-manager'
+import { createCache as createCache7 } from 'cache-manager-7'
 import { Keyv as Keyv6 } from 'keyv'
 import { Keyv as Keyv5 } from 'keyv-5'
 import { describe, expect, test } from 'vitest'
@@ -12,7 +13,7 @@ interface Options {
   readonly limit?: { readonly keys: number }
 }
 
-/** The tests make only calls that both versions have. cache-manager 7 has the types of Keyv 5. */
+/** The tests make only calls that both versions have. */
 const VERSIONS: Record<string, (options: object) => Keyv5> = {
   'Keyv 5': (options) => new Keyv5(options),
   'Keyv 5 without a prefix': (options) => new Keyv5({ ...options, useKeyPrefix: false }),
@@ -31,6 +32,8 @@ describe.each(Object.entries(VERSIONS))('%s', (version, create) => {
     create({ store: keyvStore(troupe, limit && { limit }), throwOnErrors: true, ...options })
 
   test('cache-manager computes a value in one program, and the other uses it until it expires', async () => {
+    // cache-manager 7 is built on Keyv 5, and version 8 on Keyv 6.
+    const createCache = (isKeyv6 ? createCache8 : createCache7) as typeof createCache7
     const caches = (await twoPrograms()).map((troupe) => createCache({ stores: [keyvOf(troupe)], ttl: 5000 }))
     let computed = 0
     const read = (at: number) => caches[at]?.wrap('price', () => ++computed)
