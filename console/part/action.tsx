@@ -156,7 +156,7 @@ function Question({ action, close }: QuestionProps): VNode {
         {isAsking && (
           <Button
             need={needOf(action)}
-            obstacle={obstacle ?? (isCounting && 'The count is not there yet.')}
+            obstacle={obstacle ?? (isCounting && (uncounted?.message ?? 'The count is not there yet.'))}
             isBusy={isBusy}
             look={action.isDangerous ? 'dangerous' : 'main'}
             press={() => begin(selected)}

@@ -5,7 +5,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { EntryChange } from '../../src/tool/server/schema/answer/maps.ts'
 import { queryText } from '../address.ts'
 import { readEvents } from '../api/events.ts'
-import { ApiError, noAnswer, send } from '../api/request.ts'
+import { ApiError, isInDoubt, noAnswer, send } from '../api/request.ts'
 import { Failed } from './failure.tsx'
 import { type Column, Table } from './table.tsx'
 import { Empty, State, Time, type Tone } from './text.tsx'
@@ -49,6 +49,7 @@ export function Changes({ map, kind, prefix }: ChangesProps): VNode {
     const again = (cause?: unknown): void => {
       if (signal.aborted) return
       if (cause !== undefined) setError(cause instanceof ApiError ? cause : noAnswer())
+      if (cause instanceof ApiError && cause.code !== 'OVERLOADED' && !isInDoubt(cause)) return
       setGapAt(Date.now())
       timer = setTimeout(() => follow().then(again, again), AGAIN_MS)
     }
@@ -68,7 +69,7 @@ export function Changes({ map, kind, prefix }: ChangesProps): VNode {
         </p>
       )}
       {changes.length === 0 ? (
-        gapAt === undefined && <Empty>Nothing has changed since you watch.</Empty>
+        (gapAt ?? error) === undefined && <Empty>Nothing has changed since you watch.</Empty>
       ) : (
         <Table caption="Changes" columns={COLUMNS} items={changes} keyOf={({ number }) => `${number}`} />
       )}

@@ -28,8 +28,14 @@ type Result = Pick<Entry, 'changed' | 'error' | 'id' | 'replaces'>
 
 /** Runs an action, which includes the check of its rights, and adds its outcome to the audit. */
 export async function audited(services: Services, action: Action, act: () => Promise<unknown>): Promise<unknown> {
-  const begun = isAnnounced(action) ? await note(services, action, { error: 'OUTCOME_UNKNOWN' }) : undefined
-  const end = (result: Result): unknown => note(services, action, { ...result, ...defined({ replaces: begun?.[0] }) })
+  let begun: readonly string[] | undefined
+  // An administration may change much before its node dies.
+  if (action.route.access.right === 'admin')
+    action.asked.begin = async () => {
+      begun = await note(services, action, { error: 'OUTCOME_UNKNOWN' }, true)
+    }
+  const end = (result: Result): unknown =>
+    note(services, action, { ...result, ...defined({ replaces: begun?.[0] }) }, begun !== undefined)
   try {
     const value = await act()
     const { changed, id, task } = value as Result & { readonly task?: string }
@@ -43,22 +49,17 @@ export async function audited(services: Services, action: Action, act: () => Pro
   }
 }
 
-/** An administration, or a person's change, gets an entry before it begins, in case its node dies. */
-function isAnnounced(action: Action): boolean {
-  const { right, isInBody } = action.route.access
-  const isWanted = right === 'admin' || (right === 'write' && isInBody !== true && isPerson(action))
-  return isWanted && isGranted(action.identity.grants, needOf(action))
-}
-
-function needOf({ route: { access }, asked }: Action): Need {
-  return { ...access, name: asked.request.query.get(access.name ?? '') ?? '', keys: asked.keys }
-}
-
 /** Adds an entry for each dataset that an operator changes, and resolves with their keys. Those of programs are counted. */
-function note({ audit, nodes, clock }: Services, action: Action, result: Result): Promise<string[]> | undefined {
-  const { place, identity, asked } = action
+function note(
+  { audit, nodes, clock }: Services,
+  action: Action,
+  result: Result,
+  isListed: boolean,
+): Promise<string[]> | undefined {
+  const { place, route, identity, asked } = action
   const { namespace } = identity
-  const changes = asked.needs?.filter(({ right }) => right !== 'read') ?? [needOf(action)]
+  const inQuery = { ...route.access, name: asked.request.query.get(route.access.name ?? '') ?? '', keys: asked.keys }
+  const changes = asked.needs?.filter(({ right }) => right !== 'read') ?? [inQuery]
   const added: Promise<string>[] = []
   const datasets = [...Map.groupBy(changes, ({ kind, name }) => `${kind} ${name}`).values()]
   // A refused request gets one entry, however many datasets it names.
@@ -66,7 +67,7 @@ function note({ audit, nodes, clock }: Services, action: Action, result: Result)
     if (first === undefined) continue
     const name = cut(`${namespace && namespace + NAMESPACE_MARK}${first.name}`)
     const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, name, ...result }
-    if (result.replaces !== undefined || (isOperator(action, first, result) && !audit.isFlood(entry)))
+    if (isListed || (isOperator(action, first, result) && !audit.isFlood(entry)))
       added.push(audit.add({ ...entry, kind: first.kind, ...touched(action, [first, ...others], result) }))
     else audit.count(entry)
   }
@@ -74,15 +75,10 @@ function note({ audit, nodes, clock }: Services, action: Action, result: Result)
 }
 
 /** An operator uses a browser, or administers the dataset. A refusal also counts if it administers another one. */
-function isOperator(action: Action, need: Need, { error }: Result): boolean {
-  const { grants } = action.identity
-  if (isPerson(action)) return true
+function isOperator({ identity: { grants, isPerson }, asked }: Action, need: Need, { error }: Result): boolean {
+  if (isPerson === true || (asked.request.header('origin') ?? asked.request.header('sec-fetch-site'))) return true
   if (error === 'FORBIDDEN') return grants.some(({ right }) => right === 'admin')
   return isGranted(grants, { ...need, right: 'admin' })
-}
-
-function isPerson({ identity, asked: { request } }: Action): boolean {
-  return identity.isPerson === true || Boolean(request.header('origin') ?? request.header('sec-fetch-site'))
 }
 
 function touched({ route, place, asked }: Action, needs: readonly Need[], result: Result): Partial<AuditItem> {

@@ -45,8 +45,14 @@ const SKEW_MS: Millis = 2000
 export const OF_TOOL: unique symbol = Symbol('options of a tool')
 
 export interface ToolOptions {
-  /** With `changedBefore`, the action leaves the runs whose state or error has changed since that time. */
-  readonly [OF_TOOL]?: Pick<RunRetryOptions, 'onProgress'> & { readonly changedBefore?: WallMillis | undefined }
+  /** With `fitBefore`, the action leaves the runs that have come to fit since that time. */
+  readonly [OF_TOOL]?: Pick<RunRetryOptions, 'onProgress'> & { readonly fitBefore?: WallMillis | undefined }
+}
+
+/** Since when a run fits an action, as far as its state tells. A run that is under way changes its state at each attempt. */
+export function fitsSince(action: Action, run: Pick<RunSummary, 'state' | 'startedAt' | 'changedAt'>): WallMillis {
+  const isFromStart = action === 'cancel' || action === 'kill' || run.state === 'running' || run.state === 'waiting'
+  return isFromStart ? run.startedAt : run.changedAt
 }
 
 type Place = Pick<RunSummary, 'workflow' | 'id'>
@@ -59,7 +65,7 @@ export class ManyRuns {
   readonly #search: Search & Pick<RunRetryOptions, 'code'>
   readonly #call: CallOptions
   readonly #rate: ReturnType<typeof rateOf>
-  readonly #changedBefore: WallMillis
+  readonly #fitBefore: WallMillis
   readonly #onProgress: RunRetryOptions['onProgress']
   readonly #workflows = new Map<string, WorkflowHandle>()
   /** The runs that were visited, and whether they have changed. */
@@ -93,7 +99,7 @@ export class ManyRuns {
     this.#action = action
     this.#call = callOf(options)
     this.#rate = rateOf(options.rate)
-    this.#changedBefore = given[OF_TOOL]?.changedBefore ?? Number.POSITIVE_INFINITY
+    this.#fitBefore = given[OF_TOOL]?.fitBefore ?? Number.POSITIVE_INFINITY
     this.#onProgress = given[OF_TOOL]?.onProgress ?? given.onProgress
     if (this.#onProgress !== undefined) checkFunction('onProgress', this.#onProgress)
   }
@@ -164,7 +170,7 @@ export class ManyRuns {
   }
 
   async #change({ workflow, id }: Place, head: Head): Promise<boolean> {
-    if (head.changedAt >= this.#changedBefore) return false
+    if (fitsSince(this.#action, head) >= this.#fitBefore) return false
     const [action, call, runs] = [this.#action, this.#call, this.#workflowOf(workflow)]
     const now = this.#parts.clock.now()
     const waitMs = Math.max(0, this.#nextAt - now)

@@ -96,6 +96,8 @@ export interface Asked {
   /** The rights that the body needs, as soon as it is read. */
   needs?: readonly Need[]
   keys?: readonly unknown[] | undefined
+  /** Runs when the request has passed its checks, before anything changes. */
+  begin?: () => Promise<void>
 }
 
 type AllAnswers = Answers & { readonly [Place in keyof Streams]: AsyncIterable<Streams[Place] | PlacedEvent> }
@@ -122,6 +124,7 @@ export function route<Query extends Fields, Answer, Body = undefined>(
         asked.needs = needs(body as Body)
         checkGranted(grants, asked.needs)
       }
+      if (asked.begin !== undefined) await asked.begin()
       return answer(services, {
         query,
         body: body as Body,

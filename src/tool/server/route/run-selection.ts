@@ -1,7 +1,7 @@
 /** Counts the runs that an action would change. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { ACTION_STATES, type Action } from '../../../api/workflow/call/many-runs.ts'
+import { ACTION_STATES, type Action, fitsSince } from '../../../api/workflow/call/many-runs.ts'
 import type { RunListOptions, RunState, RunSummary } from '../../../api/workflow/definition/handle.ts'
 import { badArgument, defined } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
@@ -16,6 +16,7 @@ export interface RunSearch extends Pick<RunListOptions, 'after'> {
   readonly from?: number | undefined
   readonly until?: number | undefined
   readonly code?: string | undefined
+  readonly fitBefore?: number | undefined
 }
 
 /** Leaves out the parameters of a request that select no runs. */
@@ -41,6 +42,7 @@ export async function* selectedRuns(
   if (state.length === 0) return
   for await (const run of LIST_RUNS.call(troupe, { ...options, ...searchOf(search), state })) {
     const { error } = run
+    if (fitsSince(action, run) >= (search.fitBefore ?? Number.POSITIVE_INFINITY)) continue
     if (action !== 'retry' || (error && [undefined, error.code, error.status?.toString()].includes(search.code)))
       yield run
   }

@@ -1,7 +1,7 @@
 /** Routes that list, count and watch the runs of workflows, and change many at once. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { type Action, OF_TOOL } from '../../../api/workflow/call/many-runs.ts'
+import { type Action, fitsSince, OF_TOOL } from '../../../api/workflow/call/many-runs.ts'
 import type { RunRetryOptions, RunSummary } from '../../../api/workflow/definition/handle.ts'
 import { defined, invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
@@ -36,7 +36,7 @@ import { BACKGROUND, inBackground } from './tasks.ts'
 const COUNT_MS: Millis = 2000
 const MOST = optionalInteger('Fail with CONFLICT, and change nothing, if more runs fit. Give it the counted number.', 0)
 const SHOWN = optionalInteger(
-  'Only the runs that `GET /api/runs/selection` has counted: `shown` of its last answer.',
+  'Leave the runs that have come to fit after the count of `GET /api/runs/selection`: `shown` of its last answer.',
   0,
 )
 
@@ -105,7 +105,7 @@ export const WORKFLOW_ROUTES: Routes = {
         options,
       )) {
         total++
-        if (isByState(action)) until = Math.max(until, Math.floor(run.changedAt) + 1)
+        until = Math.max(until, Math.floor(fitsSince(action, run)) + 1)
         if (clock.now() >= end) return { total, shown: `${until}`, next: cursorOf(run) }
       }
       return { total, shown: `${until}` }
@@ -116,11 +116,6 @@ export const WORKFLOW_ROUTES: Routes = {
   'POST /api/runs/resume': byLabel('resume', RESUME_RUNS),
   'POST /api/runs/delete': byLabel('delete', DELETE_RUNS),
   'POST /api/runs/retry': byLabel('retry', RETRY_RUNS),
-}
-
-/** Whether runs come to fit the action by a change of their state. They can be cancelled and killed from their start. */
-function isByState(action: Action): boolean {
-  return action !== 'cancel' && action !== 'kill'
 }
 
 function before<Search extends { readonly until?: number | undefined }>(search: Search, time = Infinity): Search {
@@ -145,14 +140,15 @@ function byLabel(action: Action, operation: RunsOrder): Route<ChangedRunsAnswer>
       }
       const { most = Infinity, shown } = query
       const search = before(query, shown)
-      const fitting = most === Infinity ? 0 : await countOf(selectedRuns(troupe, action, search, options))
+      const fitting =
+        most === Infinity ? 0 : await countOf(selectedRuns(troupe, action, { ...search, fitBefore: shown }, options))
       if (fitting > most)
         throw new TroupeError('CONFLICT', `${fitting} runs fit now, and \`most\` is ${most}: count them again`)
       const change = async (
         signal: AbortSignal,
         progress?: Pick<RunRetryOptions, 'onProgress'>,
       ): Promise<ChangedRunsAnswer> => {
-        const ofTool = { ...progress, changedBefore: isByState(action) ? shown : undefined }
+        const ofTool = { ...progress, fitBefore: shown }
         const result = await perform({ ...defined({ until: search.until }), signal, [OF_TOOL]: ofTool })
         const halted =
           action === 'cancel' && (await countOf(selectedRuns(troupe, 'resume', search, { ...options, signal })))

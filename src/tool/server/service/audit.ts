@@ -75,7 +75,7 @@ export class Audit {
     if (this.#unkept.size > 3 * MOST_ENTRIES) this.#dropOldest()
     if (!this.#isCatchingUp) await this.#publish(key, entry).catch((error: unknown) => this.#catchUp(error))
     if (this.#unkept.has(key) && entry.count === undefined)
-      this.#note(`the engine has not taken this entry of the audit: ${JSON.stringify(entry)}`)
+      this.#note(`the engine has not taken this entry of the audit: ${JSON.stringify({ record: key, ...entry })}`)
     return key
   }
 

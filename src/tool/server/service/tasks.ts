@@ -1,7 +1,7 @@
 /** A task is a long action that goes on after its request. Only the memory of the server that runs it knows it. */
 
 import { defined } from '../../../base/argument.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Clock, Millis, WallMillis } from '../../../base/time.ts'
 import { failureOf } from '../http/failure.ts'
@@ -118,7 +118,8 @@ export class Tasks {
       }
       task.item = { ...task.item, state: done.next === undefined ? 'done' : 'stopped' }
     } catch (error) {
-      task.item = { ...task.item, state: 'failed', ...failureOf(error) }
+      const told = isTroupeError(error) ? Number(Reflect.get(error.details, 'changed') ?? 0) : 0
+      task.item = { ...task.item, state: 'failed', changed: Math.max(task.item.changed, told), ...failureOf(error) }
     }
     task.endedAt = this.#ports.clock.wallTime()
     return { changed: task.item.changed, ...defined({ error: task.item.error?.code }) }

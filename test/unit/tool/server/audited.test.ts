@@ -115,6 +115,17 @@ test('a refused request gets one entry, and a flood of them is counted', async (
   ])
 })
 
+test('an administration is listed once, and only its end is stored if it is refused at once', async () => {
+  await ask('POST /api/queue/pause?queue=jobs')
+  await ask('POST /api/queue/pause?queue=jobs', by('eve', 'read', true))
+  expect((await entries()).map(({ error }) => error)).toEqual(['FORBIDDEN', undefined])
+  expect((await stored('troupe/audit')).map(({ value }) => Object(value).error)).toEqual([
+    'OUTCOME_UNKNOWN',
+    undefined,
+    'FORBIDDEN',
+  ])
+})
+
 test('a token sees and finds only the keys of the datasets that it may read', async () => {
   await ask('PUT /api/value?map=sessions&key=hidden', { body: 1 })
   const { headers = {} } = by('monitor', 'read:cluster')

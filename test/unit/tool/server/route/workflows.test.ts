@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
-import { defineWorkflow } from '../../../../../src/entry/index.ts'
+import { defineWorkflow, fixedDelay } from '../../../../../src/entry/index.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
 import type { RunsAnswer } from '../../../../../src/tool/server/schema/answer/workflows.ts'
 import { type EntityWorld, openWorld, replacing } from '../../../api/entity/world.ts'
@@ -403,16 +403,29 @@ describe('grants', () => {
   })
 })
 
-test('a deletion of counted runs fails if a further one has finished since the count', async () => {
+test('a deletion of counted runs leaves one that has finished since the count', async () => {
   for (const id of ['a', 'b']) await get('POST /api/runs', `?workflow=order&id=${id}&label=user=ann`, { input: 1 })
   await world.pass(100)
   await get('POST /api/run/kill', RUN)
   const { total, shown } = await get('GET /api/runs/selection', '?label=user=ann&action=delete')
   await world.pass(100)
   await get('POST /api/run/kill', '?workflow=order&id=b')
-  expect((await ask(`POST /api/runs/delete?label=user=ann&shown=${shown}&most=${total}`)).status).toBe(409)
-  expect([total, (await get('GET /api/runs', '?label=user=ann')).items.length]).toEqual([1, 2])
-  expect(await get('POST /api/runs/delete', `?label=user=ann&shown=${shown}`)).toEqual({ changed: 1, remaining: 1 })
+  const answer = await get('POST /api/runs/delete', `?label=user=ann&shown=${shown}&most=${total}`)
+  expect([total, answer]).toEqual([1, { changed: 1, remaining: 1 }])
+  expect((await get('GET /api/runs', '?label=user=ann')).items).toMatchObject([{ id: 'b' }])
+})
+
+test('a retry reaches a counted run whose step has failed once more since the count', async () => {
+  let attempts = 0
+  const flaky = defineWorkflow('flaky', (run) =>
+    run.step('pay', () => Promise.reject(new Error(`attempt ${++attempts}`)), { retry: fixedDelay(10_000) }),
+  )
+  world.open(flaky)
+  await start('flaky', 'a')
+  const { total, shown } = await get('GET /api/runs/selection', '?workflow=flaky&action=retry')
+  await world.pass(15_000)
+  expect(attempts).toBe(2)
+  expect([total, await get('POST /api/runs/retry', `?workflow=flaky&shown=${shown}`)]).toEqual([1, { changed: 1 }])
 })
 
 test('a retry of counted runs leaves those that fail later, so its repeat changes nothing', async () => {
