@@ -65,7 +65,7 @@ export function Changes({ map, kind, prefix }: ChangesProps): VNode {
       {error !== undefined && <Failed error={error} />}
       {gapAt !== undefined && (
         <p class="note">
-          The watch was interrupted, last at <Time at={gapAt} />. Changes of such times are missing.
+          The watch was interrupted, last at <Time at={gapAt} />. Changes during an interruption are missing.
         </p>
       )}
       {changes.length === 0 ? (
