@@ -288,7 +288,7 @@ const REAL_NODES = {
     checks: 'a sleeping run takes no processor time, and at most 1 kB',
     files: ['test/process/workflow-size.test.ts'],
     title: 'sleeping runs',
-    // With fewer runs, the memory that does not depend on their number exceeds the limit.
+    // A tenth of these runs must fill the caches of a node.
     size: { counts: 'runs', default: 1_000_000, least: 500_000 },
     isOnlyCampaign: true,
   },

@@ -9,6 +9,8 @@ import { sizeOf } from '../campaign.ts'
 import { endAll, freePorts, OsProcess, root } from './os-process.ts'
 
 const RUNS = sizeOf('sleeping-runs', 500_000)
+/** The node for comparison has enough runs to fill its caches, whose size does not depend on the number of runs. */
+const FEW = Math.floor(RUNS / 10)
 const STEPS = sizeOf('long-run', 10_000)
 const WOKEN = 1000
 const LONG_TIMEOUT = { timeout: 180_000 + 5 * RUNS }
@@ -51,13 +53,13 @@ function median(values: readonly number[]): number {
 test(
   `${RUNS} sleeping runs take no processor time and at most 1 kB each, and go on when they are woken`,
   async () => {
-    const [idleAddress = '', address = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+    const [smallAddress = '', address = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
     const began = performance.now()
-    const nodes = await Promise.all([start('idle', idleAddress, 0), start('full', address, RUNS)])
+    const nodes = await Promise.all([start('small', smallAddress, FEW), start('full', address, RUNS)])
     const startSeconds = Math.round((performance.now() - began) / 1000)
-    const [idle, full] = await Promise.all([costOf(nodes[0]), costOf(nodes[1])])
-    const bytesEach = Math.round(((full.megabytes - idle.megabytes) * 2 ** 20) / RUNS)
-    console.log(JSON.stringify({ runs: RUNS, startSeconds, idle, full, bytesEach }))
+    const [small, full] = await Promise.all([costOf(nodes[0]), costOf(nodes[1])])
+    const bytesEach = Math.round(((full.megabytes - small.megabytes) * 2 ** 20) / (RUNS - FEW))
+    console.log(JSON.stringify({ runs: RUNS, startSeconds, small, full, bytesEach }))
 
     await endAll()
     await start('full', address, 0)
@@ -75,8 +77,8 @@ test(
     expect(results).toEqual(customers.map((customer) => `account ${customer} is closed`))
     expect(summary).toMatchObject([{ runs: { waiting: RUNS - WOKEN, completed: WOKEN } }])
     expect(bytesEach).toBeLessThanOrEqual(1000)
-    // Two idle nodes differ by a few tenths of a percent.
-    expect(full.percent).toBeLessThan(idle.percent + 0.5)
+    // Two resting nodes differ by a few tenths of a percent.
+    expect(full.percent).toBeLessThan(small.percent + 0.5)
   },
   3 * LONG_TIMEOUT.timeout,
 )
