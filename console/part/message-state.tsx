@@ -2,7 +2,7 @@
 
 import { signal } from '@preact/signals'
 import type { VNode } from 'preact'
-import type { ChildItem } from '../../src/tool/server/schema/answer/queues.ts'
+import type { ChildItem, MessageItem } from '../../src/tool/server/schema/answer/queues.ts'
 import { onSignOut } from '../api/token.ts'
 import { type Action, ActionButton } from './action.tsx'
 import { NameLink, State, type Tone } from './text.tsx'
