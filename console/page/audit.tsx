@@ -27,7 +27,7 @@ export function AuditPage(): VNode {
           <Failed error={PARTIAL} />
         ) : (
           <p class="note">
-            It keeps at least the latest 5,000 actions for 90 days. Those of programs are counted by the minute.
+            It keeps the latest 10,000 records for 90 days. The actions of programs are counted by the minute.
           </p>
         )
       }

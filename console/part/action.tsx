@@ -97,6 +97,11 @@ function needOf({ right, query }: Action): Need {
   return [right ?? 'admin', kind, String(query[kind] ?? '')]
 }
 
+/** An action on one thing may have a `selection` too, to name the state that the user has seen. */
+function isOnMany({ selection, question }: Action): boolean {
+  return selection !== undefined && typeof question !== 'string'
+}
+
 function fieldsOf({ confirm, asks = [] }: Action): readonly Asked[] {
   if (confirm === undefined) return asks
   const check = (text: string): string | undefined => (text === confirm ? undefined : `Type exactly “${confirm}”.`)
@@ -124,7 +129,7 @@ function Question({ action, close }: QuestionProps): VNode {
   const facts = {
     Cluster: cluster?.cluster ?? '',
     ...action.facts,
-    ...(total !== undefined && question !== action.question && { Number: count(total) }),
+    ...(total !== undefined && isOnMany(action) && { Number: count(total) }),
   }
   const isCounting = selection !== undefined && !isNamed(selected)
   const obstacle = fields.map((asked) => problemOf(asked, typed[asked.name])).find(Boolean)
@@ -203,7 +208,8 @@ interface RefusalProps {
   readonly uncounted: ApiError | undefined
 }
 
-function Refusal({ action: { mayDouble, selection, conflict, question }, error, uncounted }: RefusalProps): VNode {
+function Refusal({ action, error, uncounted }: RefusalProps): VNode {
+  const { mayDouble, conflict } = action
   const repeat = mayDouble
     ? 'Look before you repeat it: it would be done again.'
     : 'It is safe to repeat it now, in this dialog. Later or anywhere else, look first.'
@@ -215,7 +221,7 @@ function Refusal({ action: { mayDouble, selection, conflict, question }, error, 
       )}
       {error !== undefined && isInDoubt(error) && (
         <p class="note">
-          The action may have been done{selection && typeof question !== 'string' && ', or a part of it'}. {repeat}
+          The action may have been done{isOnMany(action) && ', or a part of it'}. {repeat}
         </p>
       )}
     </div>

@@ -9,6 +9,7 @@ import type { Asked, Route } from './route/route.ts'
 import type { AuditItem } from './schema/answer/cluster.ts'
 import type { Entry } from './service/audit.ts'
 import type { Services } from './service/services.ts'
+import { changedDespite } from './service/tasks.ts'
 
 /** The parameters that narrow an action on many things, or name its target. */
 const SELECTING = ['what', 'filter', 'reason', 'error', 'cause', 'state', 'code', 'from', 'until']
@@ -43,8 +44,7 @@ export async function audited(services: Services, action: Action, act: () => Pro
     else void services.tasks.endOf(task)?.then(end)
     return value
   } catch (error) {
-    const { code, details } = isTroupeError(error) ? error : { code: 'INTERNAL', details: {} }
-    await end({ error: code, ...defined({ changed: (details as Result).changed }) })
+    await end({ error: isTroupeError(error) ? error.code : 'INTERNAL', ...defined({ changed: changedDespite(error) }) })
     throw error
   }
 }

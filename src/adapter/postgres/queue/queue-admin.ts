@@ -64,7 +64,7 @@ export class PostgresQueueAdmin implements QueueAdmin {
 
   async stats(queue: string, options: CallOptions, key?: string): Promise<QueueStats> {
     const [found] = await this.#stats(queue, options, key)
-    if (found === undefined) return UNUSED_QUEUE
+    if (found === undefined) return { ...UNUSED_QUEUE, consumers: [] }
     const { name: _name, isFull: _isFull, ...stats } = found
     return stats
   }

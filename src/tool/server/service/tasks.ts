@@ -118,8 +118,8 @@ export class Tasks {
       }
       task.item = { ...task.item, state: done.next === undefined ? 'done' : 'stopped' }
     } catch (error) {
-      const told = isTroupeError(error) ? Number(Reflect.get(error.details, 'changed') ?? 0) : 0
-      task.item = { ...task.item, state: 'failed', changed: Math.max(task.item.changed, told), ...failureOf(error) }
+      const changed = Math.max(task.item.changed, changedDespite(error) ?? 0)
+      task.item = { ...task.item, state: 'failed', changed, ...failureOf(error) }
     }
     task.endedAt = this.#ports.clock.wallTime()
     return { changed: task.item.changed, ...defined({ error: task.item.error?.code }) }
@@ -130,6 +130,11 @@ export class Tasks {
     for (const [id, { endedAt }] of this.#tasks)
       if (endedAt !== undefined && (endedAt < oldest || this.#tasks.size > MOST_KEPT)) this.#tasks.delete(id)
   }
+}
+
+/** How many things an action has changed before it failed, if its error tells that. */
+export function changedDespite(error: unknown): number | undefined {
+  return isTroupeError(error) ? (error.details as Pick<AuditItem, 'changed'>).changed : undefined
 }
 
 function isAt({ plan }: Task, { namespace, queue, workflow }: TaskPlace): boolean {

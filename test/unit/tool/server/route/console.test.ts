@@ -219,6 +219,14 @@ test('a task can be stopped only in its own queue and namespace, and tells why i
   expect(tasks.list(place)).toEqual([])
 })
 
+test('a failed task counts the changes that only its error tells', async () => {
+  const tasks = new Tasks('n1', { clock: new EventQueue(), random: new SeededRandom(1) })
+  const outage = new TroupeError('NO_QUORUM', 'no leader', { details: { changed: 7 } as never })
+  const portion = async ({ changed }: ChangedSome) => (changed > 0 ? Promise.reject(outage) : { changed: 1, next: '' })
+  const { task = '' } = await tasks.start({ namespace: '', workflow: 'order', action: 'kill', portion })
+  expect(await tasks.endOf(task)).toEqual({ changed: 7, error: 'NO_QUORUM' })
+})
+
 test('the server takes back its own text of a large number', async () => {
   const api = await TestApi.open()
   const map = api.troupe.map(defineMap('files'))

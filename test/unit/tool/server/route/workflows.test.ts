@@ -410,6 +410,7 @@ test('a deletion of counted runs leaves one that has finished since the count', 
   const { total, shown } = await get('GET /api/runs/selection', '?label=user=ann&action=delete')
   await world.pass(100)
   await get('POST /api/run/kill', '?workflow=order&id=b')
+  expect((await ask(`POST /api/runs/delete?label=user=ann&until=${shown}&most=${total}`)).status).toBe(409)
   const answer = await get('POST /api/runs/delete', `?label=user=ann&shown=${shown}&most=${total}`)
   expect([total, answer]).toEqual([1, { changed: 1, remaining: 1 }])
   expect((await get('GET /api/runs', '?label=user=ann')).items).toMatchObject([{ id: 'b' }])
