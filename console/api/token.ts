@@ -27,8 +27,8 @@ export const token = signal<string | undefined>(user === undefined ? (localStora
 /** Why the token was refused. Then no request follows until there is another token. */
 export const refusal = signal<string | undefined>(undefined)
 
-takeFromAddress()
-addEventListener('hashchange', takeFromAddress)
+takeFromAddress(location.hash)
+addEventListener('hashchange', ({ newURL }) => takeFromAddress(new URL(newURL).hash))
 addEventListener('storage', followStorage)
 // A page that comes back from the browser's cache has missed the events of its time there.
 addEventListener('pageshow', ({ persisted }) => persisted && followStorage())
@@ -79,10 +79,11 @@ function grantsOf(given: string): readonly string[] {
   }
 }
 
-function takeFromAddress(): void {
-  const [, given] = LINK.exec(location.hash) ?? []
+/** The browser may have left this address already, because `hashchange` comes later. */
+function takeFromAddress(hash: string): void {
+  const [, given] = LINK.exec(hash) ?? []
   if (given === undefined || user !== undefined) return
-  replaceAddress(linkTo('overview'))
+  if (hash === location.hash) replaceAddress(linkTo('overview'))
   useToken(given)
 }
 

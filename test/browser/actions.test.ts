@@ -377,6 +377,15 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await tab.context().close()
     })
 
+    test('a link replaces the token, although the address changes again before the page hears of it', async () => {
+      const tab = await site.visit()
+      const token = await site.tokenWith('read')
+      await tab.evaluate(`location.hash = '#token=${token}'; location.hash = '#/maps'`)
+      await tab.getByRole('heading', { name: 'Maps' }).waitFor(POLL)
+      expect(await tab.evaluate('Object.values(localStorage)')).toContain(token)
+      await tab.context().close()
+    })
+
     test('a refusal says what is wrong with the token, and a whole link counts as its token', async () => {
       const tab = await site.visit()
       await tab.goto('about:blank')
